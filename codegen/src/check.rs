@@ -11,6 +11,7 @@ mod consts;
 mod deadlock;
 mod effects;
 mod hosts;
+mod keyed;
 mod models;
 mod reach;
 mod reads;
@@ -51,7 +52,10 @@ pub(crate) fn run(checker: &mut Checker<'_>) {
     turns::check(checker);
     models::check(checker);
     hosts::check(checker);
-    deadlock::check(checker);
+    // The warnings would repeat the error for a cycle.
+    if !keyed::check(checker) {
+        deadlock::check(checker);
+    }
     recursion::mark(checker);
 }
 

@@ -79,6 +79,8 @@ pub(crate) struct Checker<'a> {
     pub form: SyntaxDamage,
     /// The `server` expressions that create replicated servers.
     pub replicated: Vec<Replicated>,
+    /// The classes that are used with keys, each with the first such use.
+    pub keyed: BTreeMap<ClassId, Span>,
     /// The calls and effects of each class's initial attribute values and invariants.
     pub class_facts: BTreeMap<(ClassId, ClassPart), Facts>,
     /// The default values of the last parameters of a function, method or constructor.

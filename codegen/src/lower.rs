@@ -27,6 +27,7 @@ mod hiding;
 mod indentation;
 mod initialisers;
 mod jump;
+mod keyed;
 mod locality;
 mod member;
 mod name;

@@ -32,6 +32,7 @@ mod cluster;
 mod convert;
 mod creation;
 mod failure;
+mod keyed;
 mod lanes;
 mod node;
 mod observe;
@@ -54,6 +55,7 @@ pub use cmsl_client::Model;
 pub use cmsl_client::call::directory::{Reads, Replication};
 pub use creation::Creation;
 pub use failure::Failure;
+pub use keyed::{Keyed, KeyedCreation};
 pub use node::{HostBuilder, HostError, Node};
 pub use served::{Client, client, find};
 

@@ -14,6 +14,7 @@ mod classes;
 mod deployed;
 mod gateway;
 mod incomplete;
+mod keyed;
 mod timers;
 
 use cmsl_codegen::check::stored::METHOD_CHANGED;
@@ -45,6 +46,7 @@ pub fn schema(program: &Program) -> Schema {
             attributes: fields.map(|id| attribute(program, id)).collect(),
             invariants: invariants.collect(),
             constructors: calls(constructors(program, id)),
+            key_constructors: keyed::constructors_of(program, id),
             timers: timers::of(program, id),
             methods: match class.may_be_server {
                 true => calls(methods(program, id)),
@@ -77,6 +79,7 @@ pub fn misfits(program: &Program, deployed: &Schema) -> Vec<Diagnostic> {
         found.extend(compared.class(old, id));
         found.extend(compared.attributes(old, id));
         found.extend(compared.calls(old, id));
+        found.extend(keyed::unfit(program, id, &old.class.key_constructors));
         found.extend(timers::unfit(program, id, &old.class.timers));
     }
     found.extend(compared.enumerations());
@@ -131,18 +134,20 @@ fn constructors(program: &Program, class: ClassId) -> Vec<Call> {
     if program.class(class).kind != ClassKind::Server {
         return Vec::new();
     }
-    let name = program.stored_class_name(class);
+    let all = program.class(class).constructors.iter();
+    let public = all.filter(|&&id| program.constructor(id).is_public);
+    public.map(|&id| constructor(program, id)).collect()
+}
+
+fn constructor(program: &Program, id: ConstructorId) -> Call {
+    let constructor = program.constructor(id);
+    let name = program.stored_class_name(constructor.class);
     let name = name.rsplit("::").next().unwrap_or_default();
-    let call = |id: &ConstructorId| {
-        let constructor = program.constructor(*id);
-        constructor.is_public.then(|| Call {
-            method: signature(program, name, Type::Void, &constructor.body),
-            span: constructor.span,
-            class,
-        })
-    };
-    let constructors = program.class(class).constructors.iter();
-    constructors.filter_map(call).collect()
+    Call {
+        method: signature(program, name, Type::Void, &constructor.body),
+        span: constructor.span,
+        class: constructor.class,
+    }
 }
 
 fn signature(program: &Program, name: &str, result: Type, body: &Body) -> Method {

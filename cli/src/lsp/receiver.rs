@@ -103,6 +103,7 @@ impl<'p> Scope<'p> {
                 let whole = self.type_of(tokens.get(..open)?)?;
                 Some(match whole {
                     Type::Class(_) => whole,
+                    Type::Keyed(class) => Type::Class(class),
                     Type::String => Type::Char,
                     Type::Bytes => Type::Octet,
                     other => self.program.types.element(other)?,

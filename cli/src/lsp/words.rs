@@ -4,12 +4,13 @@ pub use cmsl_parser::ast::PROTOCOLS;
 pub use cmsl_parser::words::{GENERIC_TYPES, KEYWORDS, TYPES};
 
 /// The properties of `server C`, each with the snippet that the editor inserts.
-pub const PROPERTIES: [(&str, &str); 11] = [
+pub const PROPERTIES: [(&str, &str); 12] = [
     ("disjoint", "disjoint"),
     ("durable", "durable"),
     ("hosts", "hosts ($1)"),
     ("model", "model $1"),
     ("name", "name (\"$1\")"),
+    ("partitions", "partitions ($1)"),
     ("priority", "priority ($1)"),
     ("protocol", "protocol $1"),
     ("reads", "reads $1"),

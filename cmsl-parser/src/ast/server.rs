@@ -37,6 +37,8 @@ pub struct Property {
 
 #[derive(Debug, Clone)]
 pub enum PropertyKind {
+    /// `partitions (n)`
+    Partitions(Expr),
     /// `replicas (n)`
     Replicas(Expr),
     /// `tolerance (t)`, `tolerate (t)`

@@ -34,6 +34,8 @@ pub enum TypeKind {
     Map(Box<Type>, Box<Type>),
     /// `future<T>`, or plain `future`.
     Future(Option<Box<Type>>),
+    /// `keyed<C>`
+    Keyed(Box<Type>),
     /// A class, an enum, a typedef or a predefined name.
     Named(Path),
     /// An invalid type. The error has been reported.

@@ -59,7 +59,7 @@ impl Nesting {
             "for" => "for",
             "every" => "every",
             "do" => "do",
-            "list" | "set" | "bag" | "map" | "future" | "find" => "list",
+            "list" | "set" | "bag" | "map" | "future" | "keyed" | "find" => "list",
             _ => "x",
         }
     }

@@ -91,6 +91,9 @@ pub(crate) struct Facts {
     pub surroundings: Vec<(&'static str, Span)>,
     /// The calls of methods of `blob`.
     pub blobs: Vec<Span>,
+    /// The operations that call a partition without a method: `contains`, `keys`, and a `delete` that may
+    /// remove another key. Each has the class of the server.
+    pub key_operations: Vec<(ClassId, Span)>,
     /// The timers that the body sets, each with the method that it calls.
     pub timers: Vec<(MethodId, Span)>,
     pub creations: Vec<Created>,
@@ -105,6 +108,7 @@ impl Facts {
         self.calls.extend(&other.calls);
         self.globals.extend(&other.globals);
         self.blobs.extend(&other.blobs);
+        self.key_operations.extend(&other.key_operations);
         self.creations.extend(&other.creations);
     }
 

@@ -6,7 +6,7 @@ rules! {
     /// Diagnostic codes for servers and communication.
     pub static SERVERS;
 
-    /// `server C`, `find<C>`, `delete` and `refresh` require a class that is declared as `server class`.
+    /// `server C`, `find<C>`, `keyed<C>`, `delete` and `refresh` require a class that is declared as `server class`.
     NOT_A_SERVER_CLASS = "E0501" Error "the class is not a server class";
 
     /// A server class uses a global variable, directly or through a function that it calls. Servers
@@ -33,7 +33,7 @@ rules! {
     /// futures.
     ACCEPT_NOT_FUTURE = "E0505" Error "accept on a value that is not a future";
 
-    /// A property of a `server` expression has a value of the wrong type. `replicas`, `tolerance`
+    /// A property of a `server` expression has a value of the wrong type. `partitions`, `replicas`, `tolerance`
     /// and `priority` take integers, `hosts` takes hosts, `name` takes a string, and `durable`
     /// takes a boolean.
     PROPERTY_TYPE = "E0506" Error "a property has the wrong type";
@@ -47,7 +47,7 @@ rules! {
     DUPLICATE_HOST = "E0508" Error "a host is named twice";
 
     /// A property has a constant value outside its range, such as fewer than one replica or a
-    /// negative tolerance.
+    /// negative tolerance. A keyed server has 1 to 4,096 partitions.
     PROPERTY_RANGE = "E0509" Error "a property is out of range";
 
     /// Arguments and results of server calls are sent as copies. Futures and objects of `extern`
@@ -338,6 +338,24 @@ rules! {
     /// `server_failed`. Call them in the program, and pass the result as an argument. `my_host ()` works
     /// without a connection.
     HOSTS_UNKNOWN = "W0521" Warning "a server cannot ask for the hosts";
+
+    /// A server with `partitions (n)` is *keyed*: it has an object for each key, which is a string of 1 to
+    /// 1,024 bytes. Such a server needs the default protocol, and cannot have `model byzantine`. It cannot be
+    /// an array or `disjoint`, because its partitions are already spread over the hosts.
+    BAD_KEYED = "E0526" Error "invalid use of a keyed server";
+
+    /// Many keys of a keyed server share one partition, which runs one method at a time. A method that waits
+    /// for another server therefore holds up all keys of its partition. A class with keys has these
+    /// restrictions:
+    ///
+    /// - No chain of calls leads from its methods back to the class, not even with `invoke`. Such a call would
+    ///   fail or deadlock whenever two keys happen to share a partition. Let the caller make both calls.
+    /// - Its methods call no method with `when` of another server. They can have `when` themselves.
+    /// - Its constructors and initial values use neither servers nor Rust code, because they also run for
+    ///   each read of an absent key.
+    ///
+    /// The predefined classes `turns` and `blob_store` cannot have keys.
+    CANNOT_HAVE_KEYS = "E0527" Error "the class cannot have keys";
 }
 
 /// Returns the error for two expressions in one `hosts` list that refer to the same host.

@@ -108,6 +108,12 @@ rules! {
     /// result types, and then the edited one. Or give the method another name.
     UNTYPED_RESULT_CHANGED = "E0809" Error "an exposed method has another result type than under release 0.3.0";
 
+    /// A keyed server stores the call of its constructor, and runs it for each new key. The class must
+    /// therefore keep that constructor, with the same parameters in the same order. Its body may change.
+    /// The class must also keep the rules for classes with keys (E0527). Hosts refuse to run a keyed server
+    /// with a program that breaks one of these conditions.
+    KEYS_UNFIT = "E0810" Error "a class no longer fits its keyed servers";
+
     /// A public method or constructor of a server class has been removed, or its parameter types or
     /// return type have changed. Stored data is not affected, but clients built from the previous
     /// version can no longer call it. Keep the old method alongside the new one for as long as such

@@ -40,6 +40,7 @@ fn obstacle(
     match ty {
         Type::Array(_) if lacks("Array<") => Some("use a list"),
         Type::Future(_) if lacks("Future<") => Some("pass its result"),
+        Type::Keyed(_) => Some("pass the name of the server"),
         Type::Set(key) | Type::Map(key, _)
             if matches!(program.types.at(key), Type::Class(_)) && lacks("Ord for") =>
         {

@@ -108,7 +108,7 @@ impl<'a> BodyEmitter<'a> {
     /// Returns the path of the struct for a class type.
     pub(super) fn class_of(&self, ty: Type) -> TokenStream {
         match ty {
-            Type::Class(id) => self.emitter.class_path(id, self.here),
+            Type::Class(id) | Type::Keyed(id) => self.emitter.class_path(id, self.here),
             _ => quote!(()),
         }
     }

@@ -25,6 +25,19 @@ impl BodyEmitter<'_> {
                 let (arguments, _) = self.arguments(rest);
                 Code::fallible(quote!(#blob.#name(#(#arguments,)* cx)), Cx::Writes)
             }
+            (B::Keyed(rust), [server, key, rest @ ..]) => {
+                let (server, name) = (self.owned(server).receiver(), ident(rust.path()));
+                let key = self.owned(key).reference();
+                let (rest, _) = self.arguments(rest);
+                Code::fallible(quote!(#server.#name(#key, #(#rest,)* cx)), Cx::Writes)
+            }
+            (B::KeyOf, [server, key]) => {
+                let (server, key) = (self.owned(server), self.borrowed(key));
+                let cx = server.cx.max(key.cx).max(Cx::Reads);
+                let (server, key) = (server.receiver(), key.value());
+                Code::fallible(quote!(#server.at(#key, cx)), cx)
+            }
+            (B::MyKey, _) => Code::atom(quote!(cx.my_key()), Cx::Reads),
             (B::MyHost, _) => Code::fallible(quote!(cx.my_host()), Cx::Writes),
             (B::Hosts, _) => Code::fallible(quote!(cx.hosts()), Cx::Writes),
             (B::Now, _) => Code::atom(quote!(cx.now()), Cx::Reads),

@@ -11,6 +11,7 @@ use super::code::{Code, Cx};
 use super::print::marker;
 use crate::ir::{
     Accept, Conversion, Expr, ExprKind, FaultModel, Literal, MethodId, Protocol, ServerCreation,
+    Type,
 };
 
 impl BodyEmitter<'_> {
@@ -20,7 +21,11 @@ impl BodyEmitter<'_> {
             ExprKind::Find(class, name) => {
                 let class = self.emitter.class_path(*class, self.here);
                 let name = self.borrowed_from_outside(name).value();
-                Code::fallible(quote!(find_server::<#class>(#name, cx)), Cx::Writes)
+                let find = match expr.ty {
+                    Type::Keyed(_) => quote!(cmsl_runtime::object::find_keyed),
+                    _ => quote!(find_server),
+                };
+                Code::fallible(quote!(#find::<#class>(#name, cx)), Cx::Writes)
             }
             ExprKind::Invoke {
                 object,
@@ -48,6 +53,10 @@ impl BodyEmitter<'_> {
         if let Some(size) = &creation.size {
             let size = self.owned(size).value();
             option("size", quote!(Some(#size)));
+        }
+        if let Some(partitions) = &creation.partitions {
+            let partitions = self.owned(partitions).value();
+            option("partitions", quote!(Some(#partitions)));
         }
         if let Some(replicas) = &creation.replicas {
             option("replicas", self.owned(replicas).value());
@@ -114,8 +123,12 @@ impl BodyEmitter<'_> {
             quote!(ServerOptions { #(#options,)* ..ServerOptions::default() })
         };
         let types = self.argument_types(creation);
+        let start = match creation.partitions {
+            Some(_) => quote!(cmsl_runtime::object::start_keyed),
+            None => quote!(start_server),
+        };
         Code::fallible(
-            quote!(start_server::<#class, #types>(#class::#call, #arguments, #options, cx)),
+            quote!(#start::<#class, #types>(#class::#call, #arguments, #options, cx)),
             Cx::Writes,
         )
     }

@@ -217,6 +217,10 @@ impl BodyEmitter<'_> {
             Literal::Null => match ty {
                 Type::Class(id) if self.emitter.is_external(id) => quote!(Extern::null()),
                 Type::Blob => quote!(cmsl_runtime::value::Blob::default()),
+                Type::Keyed(id) => {
+                    let class = self.emitter.class_path(id, self.here);
+                    quote!(cmsl_runtime::object::Keyed::<#class>::default())
+                }
                 _ => quote!(Ref::null()),
             },
             Literal::Ok => quote!(Error::ok()),

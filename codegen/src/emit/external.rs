@@ -447,6 +447,7 @@ impl Emitter<'_> {
             | Type::Host
             | Type::Error
             | Type::Blob
+            | Type::Keyed(_)
             | Type::Timer => false,
             _ => true,
         }

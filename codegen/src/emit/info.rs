@@ -62,7 +62,8 @@ impl Emitter<'_> {
         let lists: TokenStream = lists.collect();
         let source = string(&program.class_name(id));
         let table = self.in_table(Some(id));
-        quote!(ClassInfo::of::<Self>(#source)#table #lists)
+        let obstacle = class.key_obstacle.iter().map(|why| string(why));
+        quote!(ClassInfo::of::<Self>(#source)#table #lists #(.without_keys(#obstacle))*)
     }
 
     /// Returns the former names of a class, declared with `was`, as string literals.

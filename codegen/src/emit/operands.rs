@@ -123,5 +123,8 @@ fn is_own_variable(expr: &Expr) -> bool {
 
 /// A reference would be shown as a number that means nothing to the reader.
 fn is_worth_showing(ty: Type) -> bool {
-    !matches!(ty, Type::Void | Type::Class(_) | Type::Future(_))
+    !matches!(
+        ty,
+        Type::Void | Type::Class(_) | Type::Keyed(_) | Type::Future(_)
+    )
 }

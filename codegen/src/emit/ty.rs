@@ -121,6 +121,10 @@ impl Emitter<'_> {
                     _ => quote!(Ref<#path>),
                 }
             }
+            Type::Keyed(id) => {
+                let path = self.class_path(id, here);
+                quote!(cmsl_runtime::object::Keyed<#path>)
+            }
             Type::Set(id) => {
                 let item = inner(id);
                 quote!(Set<#item>)
@@ -158,6 +162,7 @@ pub(super) fn is_copy(ty: Type) -> bool {
                 | Type::Boolean
                 | Type::Char
                 | Type::Blob
+                | Type::Keyed(_)
                 | Type::Decimal
                 | Type::Timer
                 | Type::Date

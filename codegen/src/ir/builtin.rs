@@ -16,6 +16,11 @@ pub enum Builtin {
     Lookup(Rust),
     /// Calls a Rust method of a blob, which calls the blob's store.
     Blob(Rust),
+    /// Calls a Rust method of a keyed server, which calls its partitions.
+    Keyed(Rust),
+    /// `server[key]`
+    KeyOf,
+    MyKey,
     /// `outcome_unknown::settle`
     Settle,
     MyHost,
@@ -58,6 +63,7 @@ impl Builtin {
                 | Self::Cancel
                 | Self::Printed
                 | Self::Blob(_)
+                | Self::Keyed(_)
         )
     }
 }

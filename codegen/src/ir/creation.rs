@@ -12,6 +12,7 @@ pub struct Created {
     pub span: Span,
     pub model: FaultModel,
     pub protocol: Option<Protocol>,
+    pub is_keyed: bool,
     /// Each of these is `None` unless it is known at compile time.
     pub replicas: Option<u32>,
     pub hosts: Option<u32>,
@@ -33,6 +34,7 @@ impl Created {
             span,
             model: creation.model,
             protocol: creation.protocol,
+            is_keyed: creation.partitions.is_some(),
             replicas: creation.replicas_known,
             hosts: creation.hosts_needed,
             tolerance: creation.tolerance_known,
@@ -59,6 +61,7 @@ impl Created {
     pub fn is_plain(&self, program: &Program) -> Option<bool> {
         let class = program.class(self.class);
         let is_replicated = self.model != FaultModel::Correct
+            || self.is_keyed
             || class.is_turns
             || class.is_blob_store
             || self.replicas.is_some_and(|count| count > 1)
@@ -79,7 +82,9 @@ impl Created {
     /// Returns the reason why the class cannot have `model byzantine`, if there is one.
     pub(crate) fn rule_broken(&self, program: &Program) -> Option<String> {
         let class = program.class(self.class);
-        if class.is_blob_store {
+        if self.is_keyed {
+            Some("it is keyed".to_owned())
+        } else if class.is_blob_store {
             Some("its fragments are not protected against hosts that lie".to_owned())
         } else if class.calls_rust || class.holds_rust {
             Some("it uses `extern` code".to_owned())

@@ -271,6 +271,8 @@ pub struct ServerCreation {
     pub arguments: Vec<Expr>,
     /// The number of servers, a `long`. `None` creates a single server.
     pub size: Option<Expr>,
+    /// The number of partitions of a keyed server, a `long`.
+    pub partitions: Option<Expr>,
     /// A `long`.
     pub replicas: Option<Expr>,
     /// A `long`.
@@ -457,7 +459,7 @@ pub enum ExprKind {
     /// `server C …`
     Server(Box<ServerCreation>),
     /// `find<C> (name)` looks up a running server by name. Raises `no_such_element` if it does not
-    /// exist.
+    /// exist. The expression's type says whether the server is keyed.
     Find(ClassId, Box<Expr>),
     /// `invoke s->m (…)` sends a call without waiting for the reply. It has type `future<T>`.
     Invoke {

@@ -80,6 +80,20 @@ impl Program {
         found
     }
 
+    /// Whether the program says that servers of this class or of a subclass may be keyed.
+    #[must_use]
+    pub fn may_have_keys(&self, id: ClassId) -> bool {
+        let mut related = self.ancestry(id).chain(self.family(id));
+        related.any(|it| self.class(it).is_keyed)
+    }
+
+    /// Whether the program uses this class only with keys.
+    #[must_use]
+    pub fn has_only_keys(&self, id: ClassId) -> bool {
+        let is_ordinary = |it: &super::Created| !it.is_keyed && self.derives_from(it.class, id);
+        self.may_have_keys(id) && !self.creations.iter().any(is_ordinary)
+    }
+
     /// Returns the names and types of a method's parameters.
     pub fn parameters(&self, id: MethodId) -> impl Iterator<Item = (&str, Type)> {
         let body = &self.method(id).body;

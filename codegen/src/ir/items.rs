@@ -165,7 +165,13 @@ pub struct Class {
     pub may_be_server: bool,
     /// Whether some `server` expression in the program instantiates this class.
     pub is_created_as_server: bool,
-    /// The protocols other than `executive` that those expressions use.
+    /// Whether the program creates keyed servers of this class, or names the type `keyed<C>`.
+    pub is_keyed: bool,
+    /// The constructors with which the program creates keyed servers of this class.
+    pub key_constructors: BTreeSet<ConstructorId>,
+    /// For a server class, the reason why it cannot have keys, if there is one.
+    pub key_obstacle: Option<String>,
+    /// The protocols other than `executive` that the program's servers of this class use.
     pub protocols: BTreeSet<Protocol>,
     /// Whether this is the predefined class `turns`, whose method `contend` the runtime implements.
     pub is_turns: bool,

@@ -229,6 +229,7 @@ impl Program {
             Type::Error => "error".to_owned(),
             Type::Enum(id) => self.enumeration(id).name.clone(),
             Type::Class(id) => self.class(id).name.clone(),
+            Type::Keyed(id) => format!("keyed<{}>", self.class(id).name),
             Type::Set(id) => format!("set<{}>", inner(id)),
             Type::Bag(id) => format!("bag<{}>", inner(id)),
             Type::List(id) => format!("list<{}>", inner(id)),

@@ -132,6 +132,8 @@ impl Program {
                     _ => name,
                 }
             }
+            // Release 0.3.0 reads this spelling as a reference, and can therefore skip a null value.
+            Type::Keyed(id) => format!("keyed {}", self.stored_class_name(id)),
             Type::Set(id) => format!("set<{}>", inner(id)),
             Type::Bag(id) => format!("bag<{}>", inner(id)),
             Type::List(id) => format!("list<{}>", inner(id)),
@@ -212,7 +214,7 @@ impl Program {
     /// Appends the classes of all objects that a value of type `ty` can directly refer to.
     pub(crate) fn classes_in(&self, ty: Type, to: &mut Vec<ClassId>) {
         match ty {
-            Type::Class(id) => to.extend(self.family(id)),
+            Type::Class(id) | Type::Keyed(id) => to.extend(self.family(id)),
             Type::Set(id) | Type::Bag(id) | Type::List(id) | Type::Array(id) => {
                 self.classes_in(self.types.at(id), to);
             }

@@ -102,6 +102,8 @@ pub enum Type {
     /// A nullable reference to one or more objects of the class or its subclasses. If
     /// [`Class::may_be_server`](super::Class) is set, it may also refer to a server.
     Class(ClassId),
+    /// A nullable reference to a keyed server of this server class or of a subclass.
+    Keyed(ClassId),
     Set(TypeId),
     Bag(TypeId),
     List(TypeId),

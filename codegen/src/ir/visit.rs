@@ -78,6 +78,7 @@ macro_rules! walkers {
                         }
                         for value in [
                             & $($mutable)? creation.size,
+                            & $($mutable)? creation.partitions,
                             & $($mutable)? creation.replicas,
                             & $($mutable)? creation.tolerance,
                         ] {

@@ -6,7 +6,7 @@ use super::operator::is_ordered;
 use super::template::has_no_parts;
 use super::{Lower, poison, typed};
 use crate::checker::{Nondeterminism, Receiver, Write};
-use crate::codes::{names, types};
+use crate::codes::{names, servers, types};
 use crate::ir::{Builtin, Conversion, Expr, ExprKind, StmtKind, Type};
 use crate::predefined::{self, Bindings, Bound, Entry, Implementation};
 
@@ -118,7 +118,7 @@ impl<'a> Lower<'_, 'a> {
             Builtin::Settle | Builtin::Refresh => {
                 (facts.effects.calls_servers, facts.effects.waits) = (true, true)
             }
-            Builtin::Blob(_) => facts.effects.calls_servers = true,
+            Builtin::Blob(_) | Builtin::Keyed(_) => facts.effects.calls_servers = true,
             Builtin::Cancel => {
                 self.note_timer_change("cancel", span);
             }
@@ -254,6 +254,10 @@ impl<'a> Lower<'_, 'a> {
                 }
                 ast::MemberAccess::Arrow
             }
+            Type::Keyed(class) => {
+                self.facts.key_operations.push((class, span));
+                ast::MemberAccess::Dot
+            }
             _ => ast::MemberAccess::Dot,
         };
         let method = (builtin, overload.parameters.as_slice(), overload.result);
@@ -372,6 +376,19 @@ impl<'a> Lower<'_, 'a> {
             self.report(
                 Diagnostic::new(types::VOID_VALUE, span, message)
                     .help("call it in a separate statement"),
+            );
+        } else if let Type::Keyed(class) = object.ty
+            && (self.checker.program.public_methods(class).into_iter())
+                .any(|id| self.checker.program.method(id).name == name.as_str())
+        {
+            let message = format!(
+                "`{name}` is a method of each key, not of `{}`",
+                self.show(object.ty)
+            );
+            let server = self.checker.text(object.span);
+            self.report(
+                Diagnostic::new(servers::BAD_KEYED, name.span, message)
+                    .help(format!("select a key: `{server}[key]->{name} (…)`")),
             );
         } else if object.ty != Type::Poison {
             let program = &self.checker.program;

@@ -79,7 +79,9 @@ impl<'a> Lower<'_, 'a> {
         };
         match (from, to) {
             (Type::Null, _) => Expr { ty: to, ..expr },
-            (Type::Class(_), Type::Class(_)) => step(expr, Conversion::Upcast, to),
+            (Type::Class(_), Type::Class(_)) | (Type::Keyed(_), _) => {
+                step(expr, Conversion::Upcast, to)
+            }
             (Type::Array(_), Type::Array(_)) => step(expr, Conversion::ArrayUpcast, to),
             (Type::Array(element), Type::Class(_)) => {
                 let element = self.checker.program.types.at(element);
@@ -178,8 +180,10 @@ impl<'a> Lower<'_, 'a> {
     pub fn converts(&self, from: Type, to: Type) -> bool {
         let program = &self.checker.program;
         match (from, to) {
-            (Type::Null, Type::Class(_) | Type::Blob) => true,
-            (Type::Class(from), Type::Class(to)) => program.derives_from(from, to),
+            (Type::Null, Type::Class(_) | Type::Keyed(_) | Type::Blob) => true,
+            (Type::Class(from), Type::Class(to)) | (Type::Keyed(from), Type::Keyed(to)) => {
+                program.derives_from(from, to)
+            }
             (Type::Array(from), Type::Class(_)) => {
                 let from = program.types.at(from);
                 from == to || self.converts(from, to)
@@ -274,6 +278,14 @@ impl<'a> Lower<'_, 'a> {
             }
             (Type::String, Type::Char) => types::mismatch(span, &expected, &found, note)
                 .help("a character literal uses single quotes: `'c'`"),
+            (Type::Keyed(_), Type::Class(_)) => types::mismatch(span, &expected, &found, note)
+                .help(format!(
+                    "select a key with `[\"…\"]`, or declare the type as `{found}`"
+                )),
+            (Type::Class(_), Type::Keyed(_)) => types::mismatch(span, &expected, &found, note)
+                .help(format!(
+                    "create the server with `partitions (n)`, or look it up with `find<{expected}>`"
+                )),
             (Type::Future(_), Type::Future(_)) => types::mismatch(span, &expected, &found, note)
                 .help(format!(
                     "the type of a future must match its reply: write `{found}`"

@@ -3,6 +3,7 @@
 use cmsl_parser::diagnostic::nearest;
 use cmsl_parser::{Diagnostic, Span, ast};
 
+use super::keyed::as_servers;
 use super::{Lower, poison, typed};
 use crate::checker::{Call, Receiver};
 use crate::codes::{classes, names, servers, unsupported};
@@ -162,7 +163,7 @@ impl<'a> Lower<'_, 'a> {
         let values = self.arguments(arguments);
         let name = self.convert_all("find", values, &[Type::String], span);
         self.facts.effects.manages_servers = true;
-        let Type::Class(id) = ty else {
+        let (Type::Class(id) | Type::Keyed(id)) = ty else {
             if ty != Type::Poison {
                 let message = format!("`{}` is not a class", self.show(ty));
                 self.report(Diagnostic::new(names::WRONG_KIND, class.span, message));
@@ -183,7 +184,13 @@ impl<'a> Lower<'_, 'a> {
         self.facts.effects.manages_servers = true;
         match value.ty {
             Type::Poison => None,
-            Type::Class(class) if self.checker.program.class(class).may_be_server => Some(value),
+            Type::Keyed(_) => Some(as_servers(value)),
+            Type::Class(class) if self.checker.program.class(class).may_be_server => {
+                if !matches!(value.kind, ExprKind::This) {
+                    self.facts.key_operations.push((class, value.span));
+                }
+                Some(value)
+            }
             Type::Class(class) => {
                 let name = self.checker.class_name(class);
                 let message = format!("`{name}` is not a server class");
@@ -210,6 +217,7 @@ impl<'a> Lower<'_, 'a> {
 
     /// `refresh (s)`
     pub fn refresh(&mut self, server: Expr, span: Span) -> Expr {
+        let server = as_servers(server);
         let is_server = match server.ty {
             Type::Class(class) => self.checker.program.class(class).may_be_server,
             _ => false,
@@ -240,10 +248,15 @@ impl<'a> Lower<'_, 'a> {
                 "a server must be an instance of a server class",
             )
         });
+        let mut kinds = server.properties.iter().map(|it| &it.kind);
+        let type_of = match kinds.any(|it| matches!(it, ast::PropertyKind::Partitions(_))) {
+            true => Type::Keyed,
+            false => Type::Class,
+        };
         let Some(class) = known else {
             self.properties(&server.properties, None, span);
             return class.map_or(poison(span), |class| {
-                typed(poison(span).kind, Type::Class(class), span)
+                typed(poison(span).kind, type_of(class), span)
             });
         };
         let head = span.to(server.class.span);
@@ -260,11 +273,12 @@ impl<'a> Lower<'_, 'a> {
         if let Some(class) = self.checker.class_mut(class) {
             class.is_created_as_server = true;
         }
-        let ty = Type::Class(class);
+        let ty = type_of(class);
         match (creation, constructed) {
             (Some(mut creation), Some((constructor, arguments))) => {
                 creation.constructor = constructor;
                 creation.arguments = arguments;
+                self.check_keyed_creation(&creation, &server.properties);
                 if self.checker.program.class(class).is_blob_store {
                     self.complete_store(&mut creation, &server.properties, span);
                 }
@@ -318,6 +332,9 @@ impl<'a> Lower<'_, 'a> {
 
     fn property(&mut self, property: &'a ast::Property, creation: &mut ServerCreation) {
         match &property.kind {
+            ast::PropertyKind::Partitions(value) => {
+                creation.partitions = Some(self.property_value(property, value, Type::Long));
+            }
             ast::PropertyKind::Replicas(value) => {
                 creation.replicas = Some(self.property_value(property, value, Type::Long));
             }

@@ -133,14 +133,14 @@ impl<'a> Lower<'_, 'a> {
         let message = format!("{what} must be `boolean`, not `{found}`");
         let help = match value.ty {
             ty if ty.is_number() => "compare it: `… != 0`",
-            Type::Class(_) => "compare it: `… != null`",
+            Type::Class(_) | Type::Keyed(_) => "compare it: `… != null`",
             _ => "use a comparison",
         };
         let error = Diagnostic::new(types::NOT_BOOLEAN, value.span, message).help(help);
         let is_variable = matches!(value.kind, ExprKind::Local(_) | ExprKind::Field(..));
         self.report(match value.ty {
             _ if !is_variable || what != "a condition" => error,
-            Type::Class(_) => error.insert_after(value.span, " != null"),
+            Type::Class(_) | Type::Keyed(_) => error.insert_after(value.span, " != null"),
             ty if ty.is_number() => error.insert_after(value.span, " != 0"),
             _ => error,
         });
@@ -388,6 +388,7 @@ impl<'a> Lower<'_, 'a> {
             Type::String => (Type::Char, None),
             Type::Bytes => (Type::Octet, None),
             Type::Class(_) => (object.ty, None),
+            Type::Keyed(class) => return self.key_of(object, class, index, span),
             Type::Map(key, value) => (types.at(value), Some(types.at(key))),
             ty => {
                 self.value(index);

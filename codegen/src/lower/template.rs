@@ -135,6 +135,7 @@ impl<'a> Lower<'_, 'a> {
         let (program, types) = (&self.checker.program, &self.checker.program.types);
         match ty {
             Type::Class(id) => program.class(id).kind != ClassKind::External,
+            Type::Keyed(_) => true,
             Type::List(_) | Type::Set(_) | Type::Bag(_) | Type::Array(_) | Type::Map(..) => {
                 (types.key(ty).into_iter().chain(types.element(ty))).all(|it| self.is_printable(it))
             }

@@ -287,6 +287,7 @@ fn touches_servers(program: &Program, stmt: &Stmt) -> Option<Obstacle> {
             let message = match &expr.kind {
                 ExprKind::Server(_) | ExprKind::Find(..) => "servers are created or found here",
                 ExprKind::Builtin(Builtin::Blob(_), _) => "a blob is used here",
+                ExprKind::Builtin(Builtin::Keyed(_), _) => "the keys of a server are read here",
                 ExprKind::Builtin(Builtin::Cancel, _) | ExprKind::Timer(_) => {
                     "a timer is used here"
                 }

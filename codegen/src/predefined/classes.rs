@@ -49,7 +49,7 @@ pub(crate) fn is_used_in(source: &[u8], name: &str) -> bool {
         ]
         | [
             ..,
-            "find" | "list" | "set" | "bag" | "future",
+            "find" | "list" | "set" | "bag" | "future" | "keyed",
             "<",
             word,
             ">",

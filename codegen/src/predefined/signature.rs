@@ -123,6 +123,7 @@ impl Pattern {
                 let mut pairs = patterns.iter().zip(arguments);
                 pairs.all(|(pattern, ty)| pattern.matches(ty, types, bindings))
             }
+            (Self::Collection("keyed", _), Type::Keyed(_)) => true,
             (Self::Collection(..), _) => false,
         }
     }

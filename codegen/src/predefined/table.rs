@@ -5,7 +5,7 @@
 //! stand for any type. A clause `where T is ordered` or `where T is printable` restricts them.
 
 use super::Implementation::{self, Call, Change, Formats, SortBy};
-use crate::ir::Builtin::{self, Blob, Function, Lookup, Method};
+use crate::ir::Builtin::{self, Blob, Function, Keyed, Lookup, Method};
 use crate::ir::{Mutation, Rust, Template};
 
 const fn method(rust: &'static str) -> Implementation {
@@ -76,6 +76,8 @@ table! {
         "list<string> args ()" => Call(Builtin::Args), "The command-line arguments after `--`.";
         "list<host> hosts ()" => Call(Builtin::Hosts), "The hosts of the cluster, sorted by name.";
         "host my_host ()" => Call(Builtin::MyHost), "The host on which this code is running.";
+        "string my_key ()" => Call(Builtin::MyKey),
+            "The key whose method or constructor is running. It is empty outside a keyed server.";
         "host host (string name)" => Call(Builtin::HostByName),
             "The host with this name or address. Raises `no_such_element` if there is none.";
         "void refresh (T server)" => Call(Builtin::Refresh),
@@ -229,6 +231,11 @@ table! {
         "long timestamp::nanoseconds () const" => method("nanoseconds()"), "Nanoseconds since the beginning of 1970, in UTC.";
         "double interval::seconds () const" => method("seconds()"), "The length in seconds.";
         "long interval::nanoseconds () const" => method("nanoseconds()"), "The length in nanoseconds.";
+    }
+    "Methods of keyed servers" {
+        "boolean keyed<T>::contains (string key) const" => Call(Keyed(Rust("contains(&)?"))), "Whether the key exists.";
+        "list<string> keyed<T>::keys (string after, long limit) const" => Call(Keyed(Rust("keys(&)?"))),
+            "The first `limit` keys that are greater than `after`, in ascending order.";
     }
     "Methods of bytes, blobs and hosts" {
         "bytes bytes::slice (long from, long count) const" => method("slice()?"), "`count` octets, starting at index `from`.";

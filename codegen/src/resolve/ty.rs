@@ -5,7 +5,7 @@ use cmsl_parser::{Diagnostic, Span, ast, diagnostic, words};
 
 use super::Found;
 use crate::checker::{Checker, Scope, Symbol, TypedefState};
-use crate::codes::{names, types};
+use crate::codes::{names, servers, types};
 use crate::ir::{ClassId, ClassKind, Type};
 use crate::predefined::classes::BLOB_STORE;
 use crate::predefined::{PREDEFINED_TYPES, predefined_type};
@@ -86,9 +86,43 @@ impl<'a> Checker<'a> {
                 let result = self.ty(result, scope);
                 self.wrap(result, Type::Future)
             }
+            ast::TypeKind::Keyed(class) => self.keyed_type(class, ty.span, scope),
             ast::TypeKind::Named(path) => self.named_type(path, scope),
             ast::TypeKind::Error => Type::Poison,
         }
+    }
+
+    fn keyed_type(&mut self, class: &ast::Type, span: Span, scope: Scope) -> Type {
+        let (ty, help) = match self.value_type(class, scope) {
+            Type::Poison => return Type::Poison,
+            Type::Class(id) if self.program.class(id).kind == ClassKind::Server => {
+                self.note_keyed(id, span);
+                return Type::Keyed(id);
+            }
+            ty @ Type::Class(_) => (
+                ty,
+                format!("declare it as `server class {}`", self.show(ty)),
+            ),
+            ty => (
+                ty,
+                format!(
+                    "write `map<string, {}>`, or wrap the value in a server class",
+                    self.show(ty)
+                ),
+            ),
+        };
+        let message = format!("`{}` is not a server class", self.show(ty));
+        self.report(
+            Diagnostic::new(servers::NOT_A_SERVER_CLASS, class.span, message)
+                .note("only servers can have keys")
+                .help(help),
+        );
+        Type::Poison
+    }
+
+    /// Records that the program uses a class with keys.
+    pub fn note_keyed(&mut self, class: ClassId, span: Span) {
+        self.keyed.entry(class).or_insert(span);
     }
 
     /// Builds a type such as `list<T>` from its element type. Propagates `Type::Poison`.

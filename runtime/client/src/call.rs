@@ -7,6 +7,7 @@
 
 pub mod directory;
 mod first;
+pub mod keyed;
 pub mod queued;
 
 pub use first::FirstCalls;
@@ -77,13 +78,14 @@ pub const NEVER: u8 = 2;
 pub const RESULT: u8 = 2;
 
 /// Whether `number` is one of the reserved method numbers from `SETTLE` to `REFUSE`, concerns a
-/// queued call, or sets the budget for request ids.
+/// queued call, deletes a key, or sets the budget for request ids.
 pub fn is_reserved_method(number: u64) -> bool {
     (REFUSE..=SETTLE).contains(&number)
         || [
             queued::WITHDRAW,
             queued::AWAIT,
             queued::DROP_TIMERS,
+            keyed::DELETE_KEY,
             SET_REQUEST_IDS,
         ]
         .contains(&number)

@@ -56,6 +56,7 @@ pub use crate::world::{LinkEvent, LinkId, Links};
 pub use blob::keep_freed_buffers;
 pub use blob::{BlobError, BlobId, Scrubbed};
 pub use bookmarks::Bookmarks;
+pub use calls::Found;
 pub use connector::{Connector, Reached};
 pub use grants::{Grants, is_granted};
 pub use host_links::{HostLinks, LARGE_BYTES};

@@ -12,18 +12,14 @@ mod message;
 mod results;
 mod scalar;
 
+use cmsl_runtime::object::reference_tag::{GROUP, KEY, KEYED, NULL, OBJECT, SERVER};
+
 pub use arguments::{Arguments, Source, encode, fingerprint_of};
 pub use json::shown;
 pub use results::{Outcome, decode};
 
 /// Maximum nesting of arrays and objects, in requests and in responses.
 const DEPTH_MAX: usize = 64;
-
-/// The tags of a reference.
-const NULL: u8 = 0;
-const OBJECT: u8 = 1;
-const SERVER: u8 = 2;
-const SEVERAL: u8 = 3;
 
 /// The place of a value in a message.
 #[derive(Clone, Copy, PartialEq)]

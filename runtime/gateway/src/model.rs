@@ -36,6 +36,8 @@ pub enum Type {
     Blob,
     /// The index of the class in [`Model::classes`], unless only private attributes refer to it.
     Reference(Option<usize>),
+    /// A keyed server, with the index of its class in the same way.
+    Keyed(Option<usize>),
     /// A list, a set, a bag, or an array with its length if that is declared.
     List(Box<Type>, Option<usize>),
     Map(Box<Type>, Box<Type>),
@@ -219,6 +221,7 @@ impl Model {
             schema::Type::Nothing => Type::Void,
             schema::Type::Plain(name) => plain(name)?,
             schema::Type::Reference(class) => Type::Reference(self.index(class)),
+            schema::Type::Keyed(class) => Type::Keyed(self.index(class)),
             schema::Type::Enumeration(values) => Type::Scalar(Scalar::Enum(values.clone())),
             schema::Type::Collection(kind, of) => match (kind, &of[..]) {
                 (Kind::Map, [key, value]) => Type::Map(inner(key)?, inner(value)?),

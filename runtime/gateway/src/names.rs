@@ -9,7 +9,7 @@ use crate::gateway::Gateway;
 use crate::problem::{self, Problem};
 use crate::routes::blobs::{STORE_CLASS, failed};
 use cmsl_runtime::blob::{Failure, Query, Reply};
-use cmsl_runtime::client::{BlobError, BlobId, Client};
+use cmsl_runtime::client::{BlobError, BlobId, Client, Found};
 use cmsl_runtime::identity::ServerId;
 use std::collections::BTreeMap;
 
@@ -108,16 +108,21 @@ impl<'a> Names<'a> {
             .max()
     }
 
-    /// Returns the id and the class of a server in an argument.
-    pub fn server(&mut self, class: usize, name: &str) -> Result<(ServerId, usize), Problem> {
+    /// Returns a server in an argument, and its class.
+    pub fn server(&mut self, class: usize, name: &str) -> Result<(Found, usize), Problem> {
         self.caller
             .check(&[self.gateway.model.classes[class].about.name, name])?;
         self.find(class, name)
     }
 
-    fn find(&mut self, class: usize, name: &str) -> Result<(ServerId, usize), Problem> {
+    fn find(&mut self, class: usize, name: &str) -> Result<(Found, usize), Problem> {
         match (self.gateway.upstream.host).catalogue(|it| self.gateway.named(it, class, name)) {
-            Some((entry, class)) => Ok((entry.id, class)),
+            Some((entry, class)) => Ok((
+                entry
+                    .partitions()
+                    .map_or(Found::Server(entry.id), Found::Keyed),
+                class,
+            )),
             None if self.is_current => {
                 let class = self.gateway.model.classes[class].about.name;
                 Err(Problem::new(
@@ -127,7 +132,7 @@ impl<'a> Names<'a> {
             }
             None => {
                 self.wants_directory = true;
-                Ok((ServerId::DIRECTORY, class))
+                Ok((Found::Server(ServerId::DIRECTORY), class))
             }
         }
     }
@@ -139,10 +144,10 @@ impl<'a> Names<'a> {
             let detail = format!("the store {} has no blob {}", shown(store), shown(name));
             Problem::new(problem::BAD_ARGUMENTS, detail)
         };
-        let (store, _) = self.find(
-            self.gateway.model.index(STORE_CLASS).ok_or_else(missing)?,
-            store,
-        )?;
+        let class = self.gateway.model.index(STORE_CLASS).ok_or_else(missing)?;
+        let (Found::Server(store), _) = self.find(class, store)? else {
+            return Err(missing());
+        };
         let number = match store {
             ServerId::DIRECTORY => None,
             _ => *self.numbers.entry((store, name.to_owned())).or_default(),

@@ -45,7 +45,9 @@ pub fn routes(gateway: Arc<Gateway>, docs: Docs) -> Router {
             path if path.len() > 1 && path.ends_with('/') => {
                 "remove the `/` at the end of the path"
             }
-            _ => "the path of a call is /CLASS/NAME/METHOD",
+            _ => {
+                "the path of a call is /CLASS/NAME/METHOD, or /CLASS/NAME/KEY/METHOD with a percent-encoded key"
+            }
         };
         Problem::new(problem::NOT_FOUND, detail)
     };
@@ -53,6 +55,7 @@ pub fn routes(gateway: Arc<Gateway>, docs: Docs) -> Router {
     let router = pages::routes(docs)
         .method_not_allowed_fallback(async || not_allowed("GET, HEAD"))
         .route("/{class}/{server}/{method}", any(call))
+        .route("/{class}/{server}/{key}/{method}", any(keyed_call))
         .route("/blobs/{store}/{*name}", any(blob))
         .fallback(unknown)
         .with_state(gateway);
@@ -68,7 +71,19 @@ async fn call(
     path: Segments<[String; 3]>,
     request: Request,
 ) -> Response {
-    let answer = async { calls::answer(&gateway, &decoded(path)?, request).await };
+    let answer = async { calls::answer(&gateway, &decoded(path)?, None, request).await };
+    counted(&gateway, answer.await)
+}
+
+async fn keyed_call(
+    State(gateway): State<Arc<Gateway>>,
+    path: Segments<[String; 4]>,
+    request: Request,
+) -> Response {
+    let answer = async {
+        let [class, server, key, method] = decoded(path)?;
+        calls::answer(&gateway, &[class, server, method], Some(&key), request).await
+    };
     counted(&gateway, answer.await)
 }
 

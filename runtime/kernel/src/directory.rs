@@ -13,6 +13,7 @@ mod affinity;
 mod byzantine;
 mod catalogue;
 mod index;
+mod keyed;
 mod members;
 mod moves;
 mod placement;
@@ -33,7 +34,7 @@ pub use placement::{HostLoad, PlacementRequest, TooFewHosts, place};
 pub use version::ClusterVersion;
 
 use super::replication::{ProtocolRecord, Requirements, requirements};
-use cmsl_base::identity::{HostId, PublicKey, ServerId};
+use cmsl_base::identity::{HostId, KEYED_VERSION, PublicKey, ServerId};
 use cmsl_base::mutex::Mutex;
 use cmsl_base::sorted::SortedMap;
 use cmsl_base::wire::Wire;
@@ -168,12 +169,16 @@ impl Directory {
                 let mut classes = classes.iter().zip(0..);
                 let found =
                     classes.find_map(|(class, place)| Some((place, self.live.named(class, name)?)));
-                (DirectoryReply::Found(found), nothing)
+                let keyed = |(class, id)| Some((class, self.live.entry(id)?.partitions()?));
+                match found.and_then(keyed) {
+                    Some((class, all)) => (DirectoryReply::FoundKeyed(class, all), nothing),
+                    None => (DirectoryReply::Found(found), nothing),
+                }
             }
             DirectoryCall::Delete(servers) => (
                 DirectoryReply::Deleted,
                 Change {
-                    end: servers.clone(),
+                    end: self.live.with_all_partitions(servers),
                     ..Change::default()
                 },
             ),
@@ -262,7 +267,8 @@ impl Directory {
             disjoint: spec.disjoint,
             alive_only,
         };
-        let placed = place(wanted, &self.avoiding_full_hosts(loads));
+        let loads = self.avoiding_full_hosts(loads);
+        let placed = place(wanted, &loads);
         let starting = |id: &HostId| {
             hosts
                 .iter()
@@ -273,16 +279,26 @@ impl Directory {
             Err(_) => hosts.len() >= replicas as usize,
         };
         let awaits_version = self.shared().expected_version > self.live.version.active;
+        let lacks_version = spec.partitions().is_some() && self.live.version.active < KEYED_VERSION;
+        if lacks_version && !(patient && awaits_version) {
+            return invalid(format!(
+                "server {}: keyed servers need cluster version 4; upgrade all hosts, and run `kernel finalize`",
+                spec.class
+            ));
+        }
         if patient && (may_improve || awaits_version) {
             return Err(DirectoryReply::Wait);
         }
-        let sets = placed.map_err(|mut few| {
+        let mut sets = placed.map_err(|mut few| {
             // A cluster that is too small has not waited for its hosts, which may still be starting.
             if hosts.len() < replicas as usize {
                 few.available = hosts.len();
             }
             exhausted(spec, few)
         })?;
+        if spec.partitions().is_some() {
+            keyed::spread(&mut sets, &spec.hosts, &loads);
+        }
         self.check_room(spec, &sets)?;
         let numbered = sets.into_iter().zip(self.live.next()..);
         let affinity = Some(Affinity::of(
@@ -312,7 +328,7 @@ impl Directory {
         self.check_name(spec, about).map(|()| needs)
     }
 
-    /// Returns the class of the new servers, and checks their number.
+    /// Returns the class of the new servers, and checks their number and their partitions.
     fn class_of(&self, spec: &ServerSpec) -> Result<&'static ServerClass, DirectoryReply> {
         let invalid = |why: String| Err(DirectoryReply::Invalid(why));
         let class = &spec.class;
@@ -321,7 +337,7 @@ impl Directory {
             Some(_) if spec.count > SERVERS_PER_CREATION_MAX => invalid(format!(
                 "server {class}: at most {SERVERS_PER_CREATION_MAX} at once"
             )),
-            Some(about) => Ok(about),
+            Some(about) => self.check_keyed(spec, about).map(|()| about),
         }
     }
 
@@ -330,7 +346,7 @@ impl Directory {
         let (class, Some(name)) = (&spec.class, &spec.name) else {
             return Ok(());
         };
-        if spec.count > 1 {
+        if spec.count > 1 && spec.partitions().is_none() {
             return invalid(format!(
                 "server {class}: several servers cannot share a name"
             ));

@@ -415,25 +415,39 @@ impl ClusterView<'_> {
     fn rank(&self, entry: &Entry, host: HostId) -> impl Ord + use<> {
         let preference = entry.preferred().iter().position(|it| *it == host);
         let array = entry.array().map(|array| {
+            if array.layout == Layout::Keyed {
+                let partitions = self.catalogue.elements(array);
+                return partitions.filter(|it| self.is_on(it, host)).count();
+            }
             // The hosts of a longer array repeat.
             let elements = self.catalogue.elements(array).take(REPLICAS_MAX);
-            let is_there = |it: &&Arc<Entry>| {
-                let coming = self.catalogue.coming(it.id);
-                it.hosts.contains(&host) || coming.is_some_and(|it| it.hosts.contains(&host))
-            };
             let is_of_its_group = |it: &Arc<Entry>| match array.layout {
                 Layout::Together => true,
-                Layout::Spread => false,
+                Layout::Spread | Layout::Keyed => false,
                 Layout::Partitioned => it.hosts.iter().any(|host| entry.hosts.contains(host)),
             };
             // A host of the server's group is best, and one of another group is worst.
             let ranks = elements
-                .filter(is_there)
+                .filter(|it| self.is_on(it, host))
                 .map(|it| if is_of_its_group(it) { 0 } else { 2 });
-            ranks.min().unwrap_or(1_u8)
+            ranks.min().unwrap_or(1)
         });
+        // Partitions use all preferred hosts before any other.
+        let is_last_resort = entry.partitions().is_some() && preference.is_none();
         let preference = preference.unwrap_or(usize::MAX);
-        (array, preference, self.catalogue.load(host), host)
+        (
+            is_last_resort,
+            array,
+            preference,
+            self.catalogue.load(host),
+            host,
+        )
+    }
+
+    /// Whether a server has a replica on `host`, or is about to get one there.
+    fn is_on(&self, entry: &Entry, host: HostId) -> bool {
+        let coming = self.catalogue.coming(entry.id);
+        entry.hosts.contains(&host) || coming.is_some_and(|it| it.hosts.contains(&host))
     }
 
     /// Whether `host` belongs to the cluster and is not leaving.

@@ -17,6 +17,7 @@ mod ask;
 mod gather;
 mod health;
 mod json;
+mod keyed;
 mod memory;
 mod merge;
 mod serving;
@@ -41,6 +42,7 @@ pub use ask::ask_rounds;
 pub use ask::{NoAnswer, ask, ask_with};
 pub use cmsl_base::wire::hex;
 pub use health::{BLOCKED_AFTER, Health};
+pub use keyed::Partition;
 #[cfg(feature = "host")]
 #[doc(hidden)]
 pub use memory::MEMORY_VERSION;

@@ -12,7 +12,7 @@ use super::class::{Class, Field, Object};
 use super::context::Context;
 use super::exception::{Outcome, Predefined, Raised};
 use super::graph::Encoder;
-use super::reference::{Handle, Item, Ref, Server, Target};
+use super::reference::{Callee, Handle, Item, Ref, Server, Target};
 use super::store::{AnyStore, Holds};
 use super::value::{Edit, Parts, SET, Value};
 use std::any::{Any, TypeId};
@@ -82,7 +82,7 @@ impl Target {
 #[cold]
 #[track_caller]
 fn no_object(item: Item) -> Raised {
-    let Item::Server(server) = item else {
+    let (Item::Server(server) | Item::Key(server)) = item else {
         return Raised::null();
     };
     Raised::server_failed(format!(
@@ -269,7 +269,7 @@ impl<T: Class> Ref<T> {
                 Item::Null => continue,
                 Item::Local(_) if is_a(&Ref::<T>::to(item).target, cx) => continue,
                 Item::Local(_) => ("an object", heap.class_of(item).unwrap_or_default()),
-                Item::Server(server) => match heap.class_at(server.class) {
+                Item::Server(server) | Item::Key(server) => match heap.class_at(server.class) {
                     Some(class) if class.derives_from::<D>() => continue,
                     class => ("a server", class.map_or("", |class| class.name)),
                 },
@@ -362,7 +362,7 @@ impl<T> Ref<T> {
     pub(crate) fn first_object<'a>(&self, cx: &'a Context) -> Option<&'a dyn Object> {
         match self.first() {
             Item::Local(handle) => cx.heap.object(handle),
-            Item::Null | Item::Server(_) => None,
+            Item::Null | Item::Server(_) | Item::Key(_) => None,
         }
     }
 
@@ -375,7 +375,10 @@ impl<T> Ref<T> {
     pub fn one(&self) -> Outcome<Ref<T>> {
         let first = match &self.target {
             Target::One(_) => self.clone(),
-            Target::Many(_) => Ref::to(self.first()),
+            Target::Wide(_) => {
+                std::hint::cold_path();
+                self.first_element()
+            }
         };
         match first.is_null() {
             true => Err(Raised::null()),
@@ -383,15 +386,18 @@ impl<T> Ref<T> {
         }
     }
 
-    /// Returns the server that the reference points to, or `None` for a local object.
+    /// Returns the server or the key that the reference points to, or `None` for a local object.
     ///
     /// # Errors
     /// `null_reference`
     #[inline]
     #[track_caller]
-    pub fn server(&self) -> Outcome<Option<Server>> {
+    pub fn server(&self) -> Outcome<Option<Callee<'_>>> {
         match self.first() {
-            Item::Server(server) => Ok(Some(server)),
+            Item::Server(Server { id, class }) | Item::Key(Server { id, class }) => {
+                let key = self.target.key();
+                Ok(Some(Callee { id, class, key }))
+            }
             Item::Local(_) => Ok(None),
             Item::Null => Err(Raised::null()),
         }
@@ -421,9 +427,9 @@ impl<T> Ref<T> {
         }
         match usize::try_from(index)
             .ok()
-            .and_then(|index| self.target.at(index))
+            .and_then(|index| self.target.elements().get(index))
         {
-            Some(item) => Ok(Ref::to(item)),
+            Some(element) => Ok(Ref::of(element.clone())),
             None => Err(Raised::index(index, self.items().len() as i64)),
         }
     }
@@ -438,6 +444,6 @@ impl<T> Ref<T> {
             return Err(Raised::null());
         }
         let target = self.target.clone();
-        Ok((0..).map_while(move |index| target.at(index).map(Ref::to)))
+        Ok((0..).map_while(move |index| target.elements().get(index).cloned().map(Ref::of)))
     }
 }

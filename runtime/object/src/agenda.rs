@@ -9,12 +9,14 @@
 mod activity;
 mod encoding;
 mod notes;
+mod queues;
 pub(crate) mod targets;
 mod timers;
 
 pub use activity::Activity;
 pub(crate) use encoding::{prefix_changes, split_changes};
 pub(crate) use notes::Notes;
+pub(crate) use queues::Queue;
 pub(crate) use timers::Pending;
 
 pub use targets::CallTarget;
@@ -78,8 +80,8 @@ pub(crate) enum Change {
     Queue(Arc<Entry>),
     /// Replaces a waiting call with its outcome.
     Finish(Arc<Entry>),
-    /// Sets whether calls that may run are still waiting.
-    Backlog(bool),
+    /// Sets whether calls that may run are still waiting in a queue.
+    Backlog(Queue, bool),
     Tick,
     /// The changes that an earlier transaction of the command made to the objects.
     Objects(Vec<u8>),
@@ -90,6 +92,9 @@ pub(crate) enum Change {
     DropSuspended,
     /// Brings each timer forward that is further from this time than its delay or period.
     Rewind(i64),
+    /// Cancels the timers of the key in `name`, and gives the outcome in `bytes` to its waiting calls other
+    /// than the one with this `number`.
+    DeleteKey(Arc<Entry>),
 }
 
 /// One version of an agenda. Cloning takes constant time.
@@ -107,6 +112,11 @@ pub struct Agenda {
     suspended: Entries,
     pub(crate) notes: Arc<Notes>,
     waiting: Entries,
+    /// In a partition, the timers and the waiting calls by the hashes of their keys.
+    timers_by_key: Entries,
+    waiting_by_key: Entries,
+    /// An empty entry for the hash of each key whose queue has a backlog.
+    key_backlogs: Entries,
     outcomes: Entries,
     /// The outcomes by the value of `calls_finished` before each.
     outcomes_by_age: Entries,
@@ -132,7 +142,8 @@ impl Agenda {
     /// Returns the time from which a tick has work to do, and the number of the timer, if it is one.
     pub fn due(&self) -> Option<(i64, u64)> {
         let first = self.first_timer().map(|timer| (timer.due, timer.number));
-        self.has_backlog.then_some((i64::MIN, 0)).or(first)
+        let has_backlog = self.has_backlog || !self.key_backlogs.is_empty();
+        has_backlog.then_some((i64::MIN, 0)).or(first)
     }
 
     /// Whether no call has had this number, as far as this version knows.
@@ -202,10 +213,6 @@ impl Agenda {
         reply.is_some_and(|reply| Standing::of(reply).is_some() || is_refusal(reply))
     }
 
-    pub(crate) fn has_backlog(&self) -> bool {
-        self.has_backlog
-    }
-
     pub(crate) fn timer(&self, number: u64) -> Option<&Arc<Entry>> {
         self.timers.get(&(0, number))
     }
@@ -233,6 +240,9 @@ impl Agenda {
                 self.timers_set = self.timers_set.max(timer.number);
                 self.timer_bytes += timer.bytes.len();
                 self.timers.insert((0, timer.number), Arc::clone(timer));
+                if let Some(position) = timer.position_by_key() {
+                    self.timers_by_key.insert(position, Arc::clone(timer));
+                }
                 let (key, timer) = ((timer.due, timer.number), Arc::clone(timer));
                 if timer.state == TimerState::Failing {
                     self.failing.insert(key, Arc::clone(&timer));
@@ -245,6 +255,9 @@ impl Agenda {
             Change::Cancel(number) => {
                 if let Some(timer) = self.timers.remove(&(0, *number)) {
                     self.timer_bytes -= timer.bytes.len();
+                    if let Some(position) = timer.position_by_key() {
+                        self.timers_by_key.remove(&position);
+                    }
                     for index in [
                         &mut self.timers_by_due,
                         &mut self.failing,
@@ -258,9 +271,12 @@ impl Agenda {
                 self.calls_queued = self.calls_queued.max(call.number);
                 self.waiting_bytes += call.bytes.len();
                 self.waiting.insert((0, call.number), Arc::clone(call));
+                if let Some(position) = call.position_by_key() {
+                    self.waiting_by_key.insert(position, Arc::clone(call));
+                }
             }
             Change::Finish(outcome) => self.finish(outcome),
-            Change::Backlog(has_backlog) => self.has_backlog = *has_backlog,
+            &Change::Backlog(queue, has_backlog) => self.set_backlog(queue, has_backlog),
             Change::Tick => self.ticks = self.ticks.saturating_add(1),
             Change::Objects(_) => {}
             Change::Notes(notes) => self.notes = Arc::clone(notes),
@@ -283,6 +299,7 @@ impl Agenda {
                 }
             }
             Change::Rewind(now) => self.rewind(*now),
+            Change::DeleteKey(deletion) => self.delete_key(deletion),
         }
     }
 
@@ -303,6 +320,9 @@ impl Agenda {
     fn finish(&mut self, outcome: &Arc<Entry>) {
         if let Some(call) = self.waiting.remove(&(0, outcome.number)) {
             self.waiting_bytes -= call.bytes.len();
+            if let Some(position) = call.position_by_key() {
+                self.waiting_by_key.remove(&position);
+            }
         }
         self.outcome_bytes += outcome.bytes.len();
         self.outcomes

@@ -190,6 +190,8 @@ impl<'a> Call<'a> {
 }
 
 const UNREADABLE: &str = "a call cannot be read";
+/// The message for a waiting call whose key is deleted.
+pub(crate) const KEY_DELETED: &str = "the key was deleted while the call was waiting";
 const UNKNOWN: &str = "the program that the hosts run has no such method, or one with other types";
 
 /// Returns the exception for a call that is refused because its arguments would be misinterpreted.
@@ -199,7 +201,7 @@ pub(crate) fn misread(why: &str) -> Raised {
 
 /// Whether this exception message means that the server did not start the method.
 pub fn is_refusal(message: &str) -> bool {
-    message == UNKNOWN || message.starts_with(UNREADABLE)
+    message == UNKNOWN || message == KEY_DELETED || message.starts_with(UNREADABLE)
 }
 
 /// An encoded result. It is empty if the call must wait.

@@ -166,6 +166,8 @@ pub struct ClassInfo {
     pub callees: &'static [u64],
     /// For a server class, a function such as `my_host` that it may call and that `model byzantine` forbids.
     pub host_functions: &'static [&'static str],
+    /// For a server class, the reason why its servers cannot be keyed. Empty if they can.
+    pub key_obstacle: &'static str,
 }
 
 impl ClassInfo {
@@ -188,6 +190,7 @@ impl ClassInfo {
             targets: &[],
             callees: &[],
             host_functions: &[],
+            key_obstacle: "",
         }
     }
 
@@ -200,6 +203,14 @@ impl ClassInfo {
     pub const fn with_host_functions(self, host_functions: &'static [&'static str]) -> ClassInfo {
         ClassInfo {
             host_functions,
+            ..self
+        }
+    }
+
+    #[must_use]
+    pub const fn without_keys(self, key_obstacle: &'static str) -> ClassInfo {
+        ClassInfo {
+            key_obstacle,
             ..self
         }
     }

@@ -285,6 +285,12 @@ impl<S: AnyStore + ?Sized> Context<S> {
         (bits >> 11) as f64 / (1u64 << 53) as f64
     }
 
+    /// `my_key ()`: returns the empty string outside the methods of a keyed server.
+    #[must_use]
+    pub fn my_key(&self) -> Text {
+        S::erased(self).heap.key().cloned().unwrap_or_default()
+    }
+
     /// `args ()`
     #[must_use]
     pub fn args(&self) -> List<Text> {

@@ -7,6 +7,7 @@ use super::class::{Attribute, Object};
 use super::heap::Heap;
 use super::reference::Handle;
 use super::tracer::trace_value;
+use super::value::Text;
 use std::collections::{BTreeSet, VecDeque};
 use std::fmt::{self, Write as _};
 
@@ -56,9 +57,15 @@ impl Heap {
         text
     }
 
-    /// Describes the first objects of the state, starting with the root.
-    pub(crate) fn describe_state(&self) -> Vec<DescribedObject> {
-        self.describe_from(self.root(), OBJECTS_MAX)
+    /// Describes the first objects that the running method can reach, starting with the server's own.
+    pub(crate) fn describe_own(&self) -> Vec<DescribedObject> {
+        self.describe_from(self.own(), OBJECTS_MAX)
+    }
+
+    /// Describes the first objects of the state, or of one key.
+    pub(crate) fn describe_state(&self, key: Option<&Text>) -> Vec<DescribedObject> {
+        let first = key.map_or(self.root(), |key| self.partition()?.object(key));
+        self.describe_from(first, OBJECTS_MAX)
     }
 
     /// Formats a value on one line, with its first few objects in place of the references to them.

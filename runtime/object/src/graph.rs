@@ -25,9 +25,11 @@ use super::class::Object;
 use super::definition::{Classes, Definitions};
 use super::heap::{AttributeChecksums, Heap, Pending};
 use super::reference::{Handle, Item, Ref, Server, Target};
+use super::remote::keyed::KeyedServer;
+use super::value::Text;
 use cmsl_base::identity::ServerId;
 use cmsl_base::large;
-use cmsl_base::wire::Writer;
+use cmsl_base::wire::{Wire, Writer};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
@@ -37,6 +39,21 @@ pub const MESSAGE_BYTES_MAX: usize = 15 << 20;
 pub(crate) const MEASURED_BYTES_MAX: usize = 128 << 20;
 /// Maximum number of omitted values in one collection, and in all collections of a message or delta.
 const OMITTED_MAX: usize = 1 << 20;
+
+/// The first byte of a reference, or of an element of a group.
+pub mod tag {
+    pub const NULL: u8 = 0;
+    /// Followed by the object's number or id.
+    pub const OBJECT: u8 = 1;
+    /// Followed by the server's id and its class.
+    pub const SERVER: u8 = 2;
+    /// Followed by a count and the elements.
+    pub const GROUP: u8 = 3;
+    /// Followed by the partition's id, the key and the class.
+    pub const KEY: u8 = 4;
+    /// A `keyed<T>`. Followed by its partitions and its class.
+    pub const KEYED: u8 = 5;
+}
 
 /// Encodes values and the objects that they refer to.
 pub struct Encoder {
@@ -54,9 +71,9 @@ pub struct Encoder {
     has_values: bool,
     /// The class definitions that the reader will have at this point.
     pub(crate) definitions: Definitions,
-    /// The id of the server's root object, and that server. A copy encodes the root object as a
-    /// reference to the server instead of copying it.
-    served: Option<(u64, Server)>,
+    /// The id of the server's own object, that server, and its selected key. A copy encodes this object as
+    /// a reference to the server or the key instead of copying it.
+    served: Option<(u64, Server, Option<Text>)>,
     /// The servers that a copy refers to.
     pub(crate) servers: Vec<ServerId>,
     /// The reason why `finish` must fail.
@@ -94,7 +111,8 @@ impl Encoder {
     /// Creates an encoder that copies objects of `heap` for another heap.
     #[must_use]
     pub fn copy(heap: &Heap) -> Encoder {
-        let served = heap.served().map(|(root, server)| (root.id, server));
+        let served = heap.served();
+        let served = served.map(|(own, server)| (own.id, server, heap.key().cloned()));
         Encoder {
             served,
             bytes_max: MEASURED_BYTES_MAX,
@@ -242,35 +260,49 @@ impl Encoder {
     }
 
     fn target(&mut self, target: &Target) {
-        if let Target::Many(items) = target {
-            self.out.u8(3);
-            self.out.length(items.len());
-        }
-        target.items().for_each(|item| self.item(item));
+        let Some(elements) = target.group() else {
+            return self.element(target);
+        };
+        self.out.u8(tag::GROUP);
+        self.out.length(elements.len());
+        elements.iter().for_each(|element| self.element(element));
     }
 
-    fn item(&mut self, item: Item) {
-        match item {
-            Item::Null => self.out.u8(0),
-            Item::Local(handle) => match self.served {
-                Some((root, server)) if root == handle.id => self.server(server),
+    fn element(&mut self, element: &Target) {
+        match element.first() {
+            Item::Null => self.out.u8(tag::NULL),
+            Item::Local(handle) => match &self.served {
+                Some((own, server, key)) if *own == handle.id => {
+                    self.server(*server, key.clone().as_ref());
+                }
                 Some(_) | None => {
-                    self.out.u8(1);
+                    self.out.u8(tag::OBJECT);
                     let name = self.name(handle);
                     self.out.varint(name);
                 }
             },
-            Item::Server(server) => self.server(server),
+            Item::Server(server) | Item::Key(server) => self.server(server, element.key()),
         }
     }
 
-    fn server(&mut self, server: Server) {
-        self.out.u8(2);
+    fn server(&mut self, server: Server, key: Option<&Text>) {
+        self.out.u8(key.map_or(tag::SERVER, |_| tag::KEY));
         self.out.u64(server.id.0);
+        if let Some(key) = key {
+            self.out.str(key);
+        }
         if self.naming == Naming::Copy {
             self.servers.push(server.id);
         }
         self.class(server.class);
+    }
+
+    pub(crate) fn keyed(&mut self, server: Option<KeyedServer>) {
+        self.out.u8(server.map_or(tag::NULL, |_| tag::KEYED));
+        if let Some(KeyedServer { partitions, class }) = server {
+            partitions.write(&mut self.out);
+            self.class(class);
+        }
     }
 
     /// Appends a reference to a class, with its definition on first use.

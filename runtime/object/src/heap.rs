@@ -11,6 +11,7 @@
 //! | --- | --- |
 //! | [`command`] | Undo records, and the delta of a command |
 //! | [`load`] | Applying deltas and loading snapshots |
+//! | [`partition`] | The root of a partition of a keyed server |
 //! | [`frozen`] | Snapshots and hashes of the committed state |
 //! | [`collector`] | Garbage collection of young objects, by the running code |
 //! | [`marking`] | Garbage collection of a server's state, on another thread |
@@ -31,6 +32,7 @@ mod growth;
 mod ids;
 mod load;
 mod marking;
+mod partition;
 mod slots;
 
 pub(crate) use collector::Pending;
@@ -38,6 +40,7 @@ pub use collector::{Collector, collect_eagerly};
 pub(crate) use command::{DEFINED, NoDelta, Retention, Writes};
 pub(crate) use frozen::{AttributeChecksums, Committed};
 pub use marking::{Garbage, Marking};
+pub(crate) use partition::{PARTITION_NUMBER, Partition};
 
 use super::class::{Class as _, ClassInfo, Object};
 use super::definition::{Classes, Definition, Definitions};
@@ -54,7 +57,9 @@ use cmsl_base::identity::ServerId;
 use cmsl_client::Passed;
 use command::{Recording, Undo};
 use ids::Ids;
+use partition::Selected;
 use slots::Slots;
+use std::any::TypeId;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -77,7 +82,11 @@ pub struct Heap<S: ?Sized = dyn Store> {
     root: Option<Handle>,
     /// The object that holds the global variables of `main`.
     pub(crate) globals: Option<Handle>,
-    /// The next object created of this class becomes the root.
+    /// In a partition, the key of the latest call.
+    selected: Option<Selected>,
+    /// The class of the server that owns the heap, and the number of its table.
+    pub(crate) served_class: Option<(TypeId, u16)>,
+    /// The next object created of this class becomes the server's own object.
     expected_root: Option<&'static str>,
     /// The server that owns the heap, once a method has run.
     server: Option<ServerId>,
@@ -189,6 +198,8 @@ impl<S: Store + Default> Heap<S> {
             first: Arc::new([]),
             root: None,
             globals: None,
+            selected: None,
+            served_class: None,
             expected_root: None,
             server: None,
             recording: None,
@@ -239,7 +250,25 @@ impl Heap {
         self.root
     }
 
-    /// Makes the next object of this class the root. Called before a constructor runs, so that the
+    /// Returns the object that stands for the server: the root, or the object of the selected key.
+    pub(crate) fn own(&self) -> Option<Handle> {
+        self.selected.as_ref().map_or(self.root, |it| it.object)
+    }
+
+    pub(crate) fn set_own(&mut self, object: Handle) {
+        match &mut self.selected {
+            Some(selected) => selected.object = Some(object),
+            None => self.set_root(object),
+        }
+    }
+
+    /// Returns the server's own object, if a reference to this server and key means that.
+    pub(crate) fn own_object(&self, server: ServerId, key: Option<&str>) -> Option<Handle> {
+        let is_own = self.server == Some(server) && self.key().map(|own| &**own) == key;
+        self.served().filter(|_| is_own).map(|(own, _)| own)
+    }
+
+    /// Makes the next object of this class the server's own. Called before a constructor runs, so that the
     /// constructor can already pass `this` to other servers. The class must be given because the
     /// initial values of attributes may create other objects first.
     pub(crate) fn expect_root(&mut self, class: &'static str) {
@@ -251,10 +280,10 @@ impl Heap {
         (self.server, self.expected_root) = (server, None);
     }
 
-    /// Returns the root object and its server. Messages encode the root as a server reference,
-    /// never as a copy.
+    /// Returns the server's own object, and the server. Messages encode that object as a reference to the
+    /// server or its key, never as a copy.
     pub(crate) fn served(&self) -> Option<(Handle, Server)> {
-        let (root, id) = self.root.zip(self.server)?;
+        let (root, id) = self.own().zip(self.server)?;
         let class = self.class_number(self.object(root)?.class_name())?;
         Some((root, Server { id, class }))
     }
@@ -291,7 +320,7 @@ impl Heap {
         all.find(|info| info.name == name)
     }
 
-    pub(crate) fn set_root(&mut self, root: Handle) {
+    fn set_root(&mut self, root: Handle) {
         self.root = Some(root);
         self.note_change();
     }
@@ -302,7 +331,7 @@ impl Heap {
         let handle = self.allocator.place(id, object.info().table);
         if self.expected_root == Some(object.class_name()) {
             self.expected_root = None;
-            self.set_root(handle);
+            self.set_own(handle);
         }
         self.fill_slot(handle, object);
         handle
@@ -359,7 +388,7 @@ impl Heap {
     pub(crate) fn class_of(&self, item: Item) -> Option<&'static str> {
         match item {
             Item::Local(handle) => Some(self.object(handle)?.class_name()),
-            Item::Null | Item::Server(_) => None,
+            Item::Null | Item::Server(_) | Item::Key(_) => None,
         }
     }
 

@@ -101,7 +101,7 @@ pub use exception::{
 };
 pub use external::is_inside_embedded;
 pub use external::{Extern, ExternResult, drawn, embedded, enumerator, within_depth};
-pub use graph::{Decoder, EncodeError, Encoder};
+pub use graph::{Decoder, EncodeError, Encoder, tag as reference_tag};
 pub use header::FROZEN_BEYOND;
 pub use header::{Executors, Timing};
 pub use heap::{Collector, Garbage, Marking, collect_eagerly};
@@ -111,7 +111,7 @@ pub use observe::note_operand;
 pub use parameters::{append_names, append_trailer};
 pub use positions::Positions;
 pub use program::{Program, ServerClass, Start};
-pub use reference::{Handle, Identity, Item, Ref};
+pub use reference::{Callee, Handle, Identity, Item, Ref};
 pub use refresh::refresh;
 pub use refusal::{
     arguments_too_large, checked_arguments, effects_too_large, encode_refusal, method_name,
@@ -122,6 +122,7 @@ pub use remote::{
     Future, Futures, ServerOptions, accept, accept_within, call, call_at, delete, find_server,
     invoke, or_timeout, result, start_server,
 };
+pub use remote::{Keyed, Keys, find_keyed, start_keyed};
 pub use remote::{raise_call_error, running_server, start_encoded};
 pub use replies::ReplyUsage;
 pub use served::{Served, ServerObject};

@@ -15,6 +15,7 @@ use super::class::ClassInfo;
 use super::context::Context;
 use super::exception::Raised;
 use super::method_name;
+use super::parameters::key_of;
 use cmsl_base::wire::{Wire, checksum};
 use cmsl_client::world::{self, CallId, Observation, SentCall, Target};
 use cmsl_client::{CallError, Reply};
@@ -43,10 +44,11 @@ pub(crate) fn send(
         Target::Invoke(_) => (method_name(class.calls, number), position),
         Target::Creation => (class.name, position),
     };
+    let key = key_of(encoded).map_or(String::new(), |key| format!(" for key {key:?}"));
     let call = observer.send(SentCall {
         target,
         class: class.name,
-        text: format!("{name} ({})", values.join(", ")),
+        text: format!("{name} ({}){key}", values.join(", ")),
         position,
     });
     tag(encoded, &call.0.to_le_bytes());

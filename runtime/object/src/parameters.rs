@@ -1,4 +1,4 @@
-//! The parameter names that a caller appends to its arguments.
+//! The parameter names and the key that a caller appends to its arguments.
 //!
 //! Caller and server may run different versions of the program. A call identifies its method by a
 //! number, a hash that covers the types of the parameters but not their names, so that parameters
@@ -6,9 +6,11 @@
 //!
 //! | bytes | content |
 //! | --- | --- |
+//! | any | the key, if the server is keyed |
+//! | 2 or none | the length of the key |
 //! | 8 or none | the caller's *fingerprint* of the call |
 //! | 4 each | the checksums of the names in the caller's program; none for a single parameter |
-//! | 2 | the number of checksums, plus [`HAS_FINGERPRINT`] |
+//! | 2 | the number of checksums, plus [`HAS_FINGERPRINT`] and [`HAS_KEY`] |
 //! | 8 | [`MARK`] |
 //!
 //! A call with a request id is a repetition if it has the same fingerprint as the first one. By
@@ -31,10 +33,15 @@ use cmsl_client::call::read_only;
 const MARK: [u8; 8] = [0xe7, 0x4a, 0x91, 0xd3, 0x0c, 0xb8, 0x5f, 0xa6];
 
 const HAS_FINGERPRINT: u16 = 1 << 15;
+const HAS_KEY: u16 = 1 << 14;
 
-/// The checksums and the fingerprint in a trailer.
+/// The contents of a trailer.
 #[derive(Clone, Copy)]
-pub(crate) struct Names<'a>(&'a [u8], Option<u64>);
+pub(crate) struct Names<'a> {
+    checksums: &'a [u8],
+    fingerprint: Option<u64>,
+    key: Option<&'a str>,
+}
 
 /// Returns the parameter names of method `number`, or an empty slice if `class` does not list it.
 /// Only methods with two or more parameters are listed.
@@ -50,35 +57,42 @@ fn hashed(name: &str) -> [u8; 4] {
     checksum(&[name.as_bytes()]).to_le_bytes()
 }
 
-/// Appends the trailer to the arguments of a call to a server of this class.
+/// Appends the trailer to the arguments of a call to an ordinary server of this class.
 pub fn append_names(arguments: &mut Vec<u8>, class: Option<&ClassInfo>, number: u64) {
-    append_trailer(arguments, class, number, None);
+    append_trailer(arguments, class, number, None, None);
 }
 
-/// Like [`append_names`], with the caller's own fingerprint of the call.
+/// Like [`append_names`], with the caller's own fingerprint of the call, and a valid key.
 pub fn append_trailer(
     arguments: &mut Vec<u8>,
     class: Option<&ClassInfo>,
     number: u64,
     fingerprint: Option<u64>,
+    key: Option<&str>,
 ) {
     let names = class.map_or(&[][..], |class| declared(class, number));
-    write_trailer(arguments, names, fingerprint);
+    write_trailer(arguments, names, fingerprint, key);
 }
 
-/// Gives a call a trailer with these names.
-pub(crate) fn replace_names(call: &mut Vec<u8>, names: &[&str]) {
+/// Gives a call a trailer with these names and this key.
+pub(crate) fn replace_trailer(call: &mut Vec<u8>, names: &[&str], key: Option<&str>) {
     call.truncate(split(call).0.len());
-    write_trailer(call, names, None);
+    write_trailer(call, names, None, key);
 }
 
-fn write_trailer(arguments: &mut Vec<u8>, names: &[&str], fingerprint: Option<u64>) {
-    let count = names.len().min((HAS_FINGERPRINT - 1).into()) as u16;
+fn write_trailer(to: &mut Vec<u8>, names: &[&str], fingerprint: Option<u64>, key: Option<&str>) {
+    let count = names.len().min((HAS_KEY - 1).into()) as u16;
     let names = names.iter().take(count.into());
-    arguments.extend(fingerprint.into_iter().flat_map(u64::to_le_bytes));
-    arguments.extend(names.flat_map(|name| hashed(name)));
-    arguments.extend((count | fingerprint.map_or(0, |_| HAS_FINGERPRINT)).to_le_bytes());
-    arguments.extend(MARK);
+    if let Some(key) = key {
+        let length = u16::try_from(key.len()).expect("the key should have been checked");
+        to.extend(key.as_bytes());
+        to.extend(length.to_le_bytes());
+    }
+    to.extend(fingerprint.into_iter().flat_map(u64::to_le_bytes));
+    to.extend(names.flat_map(|name| hashed(name)));
+    let flags = fingerprint.map_or(0, |_| HAS_FINGERPRINT) | key.map_or(0, |_| HAS_KEY);
+    to.extend((count | flags).to_le_bytes());
+    to.extend(MARK);
 }
 
 /// Splits a call into the bytes that release 0.2.0 would have sent and the trailer, if it has one.
@@ -86,13 +100,27 @@ pub(crate) fn split(call: &[u8]) -> (&[u8], Option<Names<'_>>) {
     let parts = call.strip_suffix(&MARK).and_then(|rest| {
         let (rest, count) = rest.split_last_chunk()?;
         let count = u16::from_le_bytes(*count);
-        let bytes = 4 * usize::from(count & !HAS_FINGERPRINT);
-        let (rest, names) = rest.split_at_checked(rest.len().checked_sub(bytes)?)?;
-        if count & HAS_FINGERPRINT == 0 {
-            return Some((rest, Names(names, None)));
+        let bytes = 4 * usize::from(count & (HAS_KEY - 1));
+        let (mut rest, checksums) = rest.split_at_checked(rest.len().checked_sub(bytes)?)?;
+        let (mut fingerprint, mut key) = (None, None);
+        if count & HAS_FINGERPRINT != 0 {
+            let (before, bytes) = rest.split_last_chunk()?;
+            (rest, fingerprint) = (before, Some(u64::from_le_bytes(*bytes)));
         }
-        let (rest, fingerprint) = rest.split_last_chunk()?;
-        Some((rest, Names(names, Some(u64::from_le_bytes(*fingerprint)))))
+        if count & HAS_KEY != 0 {
+            let (before, length) = rest.split_last_chunk()?;
+            let start = before
+                .len()
+                .checked_sub(u16::from_le_bytes(*length).into())?;
+            let (before, bytes) = before.split_at_checked(start)?;
+            (rest, key) = (before, Some(str::from_utf8(bytes).ok()?));
+        }
+        let names = Names {
+            checksums,
+            fingerprint,
+            key,
+        };
+        Some((rest, names))
     });
     parts.map_or((call, None), |(call, names)| (call, Some(names)))
 }
@@ -100,12 +128,22 @@ pub(crate) fn split(call: &[u8]) -> (&[u8], Option<Names<'_>>) {
 /// Returns the fingerprint of a call, which may end with a trailer.
 pub(crate) fn fingerprint(call: &[u8]) -> u64 {
     let (call, names) = split(call);
-    names.and_then(|it| it.1).unwrap_or_else(|| identify(call))
+    let own = names.and_then(|it| it.fingerprint);
+    own.unwrap_or_else(|| identify(call))
 }
 
-impl Names<'_> {
+/// Returns the key of a call to a keyed server.
+pub(crate) fn key_of(call: &[u8]) -> Option<&str> {
+    split(call).1?.key
+}
+
+impl<'a> Names<'a> {
+    pub(crate) fn key(self) -> Option<&'a str> {
+        self.key
+    }
+
     pub(crate) fn has_fingerprint(self) -> bool {
-        self.1.is_some()
+        self.fingerprint.is_some()
     }
 
     /// Returns a parameter whose position in this program differs from that in the caller's
@@ -116,7 +154,7 @@ impl Names<'_> {
 
     pub(crate) fn moved_among(self, names: &[&'static str]) -> Option<&'static str> {
         let own: Vec<[u8; 4]> = names.iter().map(|name| hashed(name)).collect();
-        let (sent, _) = self.0.as_chunks();
+        let (sent, _) = self.checksums.as_chunks();
         names.get(moved_parameter(sent, &own)?).copied()
     }
 }

@@ -1,9 +1,11 @@
-//! CMSL references. A reference is null, or points to one or more local objects or running servers.
+//! CMSL references. A reference is null, or points to one or more local objects, running servers or keys
+//! of keyed servers.
 //!
 //! References compare by identity. Only the [`Heap`](super::heap::Heap) accesses the objects
 //! themselves.
 
 use super::class::Class;
+use super::value::Text;
 use cmsl_base::identity::ServerId;
 use std::any::type_name;
 use std::cmp::Ordering;
@@ -28,6 +30,14 @@ pub struct Server {
     pub class: u32,
 }
 
+/// The receiver of a call: a server, or one key of a partition.
+#[derive(Debug, Clone, Copy)]
+pub struct Callee<'a> {
+    pub id: ServerId,
+    pub class: u32,
+    pub key: Option<&'a Text>,
+}
+
 /// One element of a reference.
 #[derive(Debug, Clone, Copy, Default)]
 pub enum Item {
@@ -36,15 +46,18 @@ pub enum Item {
     /// An object of this heap.
     Local(Handle),
     Server(Server),
+    /// Some key of this partition. Only the reference knows which.
+    Key(Server),
 }
 
-/// A key that is equal for two items exactly if they refer to the same object or server.
+/// A value that is equal for two items exactly if they refer to the same object, server or partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Identity {
     Null,
     /// The id of a local object.
     Local(u64),
     Server(ServerId),
+    Key(ServerId),
 }
 
 impl Item {
@@ -55,6 +68,7 @@ impl Item {
             Item::Null => Identity::Null,
             Item::Local(handle) => Identity::Local(handle.id),
             Item::Server(server) => Identity::Server(server.id),
+            Item::Key(partition) => Identity::Key(partition.id),
         }
     }
 }
@@ -73,8 +87,26 @@ const NO_SLOT: u32 = u32::MAX;
 #[derive(Debug, Clone)]
 pub(crate) enum Target {
     One(Packed),
-    Many(Arc<Vec<Item>>),
+    Wide(Arc<Wide>),
 }
+
+/// A target that does not fit into two words.
+#[derive(Debug)]
+pub(crate) struct Wide {
+    /// The first item, or null if there is none.
+    first: Packed,
+    rest: Rest,
+}
+
+#[derive(Debug)]
+enum Rest {
+    Key(Text),
+    /// All elements, including the first. None of them is a group.
+    Group(Vec<Target>),
+}
+
+/// The nominal size of a reference to a key.
+const KEY_BYTES: usize = 96;
 
 const _: () = assert!(size_of::<Target>() == 16);
 
@@ -90,6 +122,7 @@ pub(crate) struct Packed {
 const NULL: u8 = 1;
 const LOCAL: u8 = 2;
 const SERVER: u8 = 3;
+const KEY: u8 = 4;
 
 impl Packed {
     #[inline]
@@ -98,6 +131,7 @@ impl Packed {
             Item::Null => (NULL, 0, NO_SLOT, 0),
             Item::Local(Handle { id, slot, table }) => (LOCAL, id, slot, table as u32),
             Item::Server(Server { id, class }) => (SERVER, id.0, NO_SLOT, class),
+            Item::Key(Server { id, class }) => (KEY, id.0, NO_SLOT, class),
         };
         let rest = (kind as u64) << 56 | (number as u64 & 0xff_ffff) << 32 | slot as u64;
         let rest = NonZeroU64::new(rest).expect("no kind is zero");
@@ -127,14 +161,21 @@ impl Packed {
                 id: ServerId(self.id),
                 class: number,
             }),
+            KEY => Item::Key(Server {
+                id: ServerId(self.id),
+                class: number,
+            }),
             _ => Item::Null,
         }
     }
 }
 
 impl Target {
-    pub(crate) fn many(items: Vec<Item>) -> Target {
-        Target::Many(Arc::new(items))
+    /// Returns a group of targets, none of which may be a group itself.
+    pub(crate) fn many(elements: Vec<Target>) -> Target {
+        let first = elements.first().map_or(Item::Null, Target::first);
+        let (first, rest) = (Packed::of(first), Rest::Group(elements));
+        Target::Wide(Arc::new(Wide { first, rest }))
     }
 
     /// Returns the slot of the first object in the table of the reference's class.
@@ -142,12 +183,9 @@ impl Target {
     pub(crate) fn slot(&self) -> u32 {
         match self {
             Target::One(packed) => packed.slot(),
-            Target::Many(items) => {
+            Target::Wide(wide) => {
                 std::hint::cold_path();
-                match items.first() {
-                    Some(Item::Local(handle)) => handle.slot,
-                    _ => NO_SLOT,
-                }
+                wide.first.slot()
             }
         }
     }
@@ -157,7 +195,7 @@ impl Target {
     pub(crate) fn only_slot(&self) -> u32 {
         match self {
             Target::One(packed) => packed.slot(),
-            Target::Many(_) => NO_SLOT,
+            Target::Wide(_) => NO_SLOT,
         }
     }
 
@@ -165,39 +203,58 @@ impl Target {
     pub(crate) fn first(&self) -> Item {
         match self {
             Target::One(packed) => packed.item(),
-            Target::Many(items) => items.first().copied().unwrap_or_default(),
+            Target::Wide(wide) => wide.first.item(),
         }
     }
 
+    /// Returns the elements, if this is a group.
     #[inline]
-    pub(crate) fn at(&self, index: usize) -> Option<Item> {
+    pub(crate) fn group(&self) -> Option<&[Target]> {
         match self {
-            Target::Many(items) => items.get(index).copied(),
-            _ => (index == 0).then(|| self.first()),
+            Target::Wide(wide) if let Rest::Group(elements) = &wide.rest => Some(elements),
+            _ => None,
+        }
+    }
+
+    /// Returns the elements of a group, or else this target alone.
+    #[inline]
+    pub(crate) fn elements(&self) -> &[Target] {
+        self.group().unwrap_or(std::slice::from_ref(self))
+    }
+
+    /// Returns the key that the first element refers to, if it refers to one.
+    #[inline]
+    pub(crate) fn key(&self) -> Option<&Text> {
+        match self.elements().first()? {
+            Target::Wide(wide) if let Rest::Key(key) = &wide.rest => Some(key),
+            _ => None,
         }
     }
 
     #[inline]
     pub(crate) fn items(&self) -> impl ExactSizeIterator<Item = Item> {
-        let count = match self {
-            Target::Many(items) => items.len(),
-            _ => 1,
-        };
-        (0..count).map(|index| self.at(index).unwrap_or_default())
+        self.elements().iter().map(Target::first)
     }
 
     /// Formats the targets of the reference. Local objects are shown by id.
     pub(crate) fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.items().zip(0..).try_for_each(|(item, place)| {
-            if place > 0 {
-                f.write_str(" and ")?;
-            }
-            match item {
-                Item::Null => f.write_str("null"),
-                Item::Local(handle) => write!(f, "#{}", handle.id),
-                Item::Server(server) => write!(f, "{}", server.id),
-            }
-        })
+        self.elements()
+            .iter()
+            .zip(0..)
+            .try_for_each(|(element, place)| {
+                if place > 0 {
+                    f.write_str(" and ")?;
+                }
+                match element.first() {
+                    Item::Null => f.write_str("null"),
+                    Item::Local(handle) => write!(f, "#{}", handle.id),
+                    Item::Server(server) => write!(f, "{}", server.id),
+                    Item::Key(partition) => {
+                        let key = element.key().map_or("", |key| key);
+                        write!(f, "key {key:?} of {}", partition.id)
+                    }
+                }
+            })
     }
 
     #[inline]
@@ -206,13 +263,17 @@ impl Target {
             (Target::One(one), Target::One(other)) => {
                 (one.kind(), one.id).cmp(&(other.kind(), other.id))
             }
-            _ => self.order_of_items(other),
+            _ => self.order_of_elements(other),
         }
     }
 
-    fn order_of_items(&self, other: &Target) -> Ordering {
-        let others = other.items().map(|item| item.identity());
-        self.items().map(|item| item.identity()).cmp(others)
+    fn order_of_elements(&self, other: &Target) -> Ordering {
+        self.identities().cmp(other.identities())
+    }
+
+    fn identities(&self) -> impl Iterator<Item = (Identity, Option<&Text>)> {
+        let elements = self.elements().iter();
+        elements.map(|element| (element.first().identity(), element.key()))
     }
 }
 
@@ -251,13 +312,36 @@ impl<T> Ref<T> {
         Ref::to(Item::Server(server))
     }
 
+    pub(crate) fn key(partition: Server, key: Text) -> Ref<T> {
+        crate::limits::make(KEY_BYTES);
+        let (first, rest) = (Packed::of(Item::Key(partition)), Rest::Key(key));
+        Ref::of(Target::Wide(Arc::new(Wide { first, rest })))
+    }
+
     /// Returns a reference to all of `items`, in order. A single item gives a plain reference.
     #[must_use]
     pub fn group(items: Vec<Item>) -> Ref<T> {
-        match *items {
-            [item] => Ref::to(item),
-            _ => Ref::of(Target::many(items)),
+        Ref::joined(items.into_iter().map(Ref::to))
+    }
+
+    /// Returns a reference to the first element of each of `references`.
+    pub(crate) fn joined(references: impl Iterator<Item = Ref<T>>) -> Ref<T> {
+        let mut elements = Vec::from_iter(references.map(|it| it.first_element().target));
+        match elements.len() {
+            1 => Ref::of(elements.swap_remove(0)),
+            _ => Ref::of(Target::many(elements)),
         }
+    }
+
+    /// Returns a reference to only the first element, which may be null.
+    pub(crate) fn first_element(&self) -> Ref<T> {
+        let first = self.target.elements().first();
+        first.cloned().map_or_else(Ref::null, Ref::of)
+    }
+
+    /// Returns a separate reference to each element.
+    pub(crate) fn elements(&self) -> impl Iterator<Item = Ref<T>> {
+        self.target.elements().iter().cloned().map(Ref::of)
     }
 
     /// Returns the targets of the reference. A null reference has one null item.
@@ -273,15 +357,15 @@ impl<T> Ref<T> {
         self.target.first()
     }
 
-    /// Returns a reference to only the first item.
+    /// Returns a reference to only the first item, through which attributes can be accessed.
     #[inline(always)]
     #[must_use]
     pub fn narrowed(self) -> Ref<T> {
         Ref::of(Target::One(match self.target {
             Target::One(packed) => packed,
-            Target::Many(items) => {
+            Target::Wide(wide) => {
                 std::hint::cold_path();
-                Packed::of(items.first().copied().unwrap_or_default())
+                wide.first
             }
         }))
     }
@@ -344,8 +428,10 @@ impl<T> Ord for Ref<T> {
 impl<T> fmt::Debug for Ref<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Ref<{}>", type_name::<T>())?;
-        f.debug_list()
-            .entries(self.items().map(|item| item.identity()))
-            .finish()
+        let mut list = f.debug_list();
+        for (identity, key) in self.target.identities() {
+            list.entry(&identity).entries(key);
+        }
+        list.finish()
     }
 }

@@ -17,7 +17,7 @@ pub fn refresh<T>(reference: &Ref<T>, cx: &mut Context) -> Outcome<()> {
         return Err(Raised::null());
     }
     let servers = reference.items().filter_map(|item| match item {
-        Item::Server(server) => Some(server.id),
+        Item::Server(server) | Item::Key(server) => Some(server.id),
         Item::Local(_) | Item::Null => None,
     });
     let servers: Vec<ServerId> = servers.collect();

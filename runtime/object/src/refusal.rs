@@ -13,6 +13,7 @@ use super::{
 };
 use crate::EncodeError;
 use crate::limits::Exceeded;
+use cmsl_client::call::keyed::{CREATE_KEY, DELETE_KEY, HAS_KEY, LIST_KEYS};
 use cmsl_client::call::{Call, REFUSE, WITH_REQUEST_ID};
 use std::fmt::Display;
 
@@ -28,7 +29,16 @@ const UNNAMED: [&str; 3] = [TOO_LONG, CHANGES, "a method that calls servers may 
 pub fn method_name(calls: &[(&'static str, u64)], number: u64) -> &'static str {
     let (number, _) = cmsl_client::call::with_names(number);
     let known = calls.iter().find(|(_, known)| *known == number);
-    known.map_or("a method", |(name, _)| name)
+    known.map_or_else(
+        || match number {
+            DELETE_KEY => "delete",
+            HAS_KEY => "contains",
+            LIST_KEYS => "keys",
+            CREATE_KEY => "the constructor",
+            _ => "a method",
+        },
+        |(name, _)| name,
+    )
 }
 
 fn called(call: &[u8], environment: &Environment) -> &'static str {

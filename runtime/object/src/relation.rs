@@ -121,7 +121,7 @@ impl<D: Class> Related<D> for Ref<D> {
     const ONE: bool = true;
 
     fn members(&self) -> List<Ref<D>> {
-        self.items().map(Ref::to).collect()
+        self.elements().collect()
     }
 
     fn has(&self, member: &Ref<D>) -> bool {
@@ -176,7 +176,7 @@ where
         .into_iter()
         .filter_map(|member| match member.first() {
             Item::Local(handle) => Some((Identity::Local(handle.id), member.clone())),
-            Item::Null | Item::Server(_) => None,
+            Item::Null | Item::Server(_) | Item::Key(_) => None,
         });
     Ok(local.collect())
 }

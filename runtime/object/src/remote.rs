@@ -4,19 +4,22 @@
 //! location.
 
 mod future;
+pub(crate) mod keyed;
 mod servers;
 
+use future::invoke_server;
 pub use future::{Future, Futures, accept, accept_within, invoke, or_timeout, result};
-pub use servers::{ServerOptions, delete, find_server, start_server};
-pub use servers::{running_server, start_encoded};
+pub use keyed::Keyed;
+pub use servers::{Keys, running_server, start_encoded};
+pub use servers::{ServerOptions, delete, find_keyed, find_server, start_keyed, start_server};
 
 use super::call::{Arguments, decode_reply};
 use super::class::{Class, ClassInfo};
 use super::context::Context;
 use super::exception::{Outcome, Predefined, Raised};
-use super::parameters::append_names;
-use super::reference::{Ref, Server};
-use super::value::Value;
+use super::parameters::append_trailer;
+use super::reference::{Callee, Ref};
+use super::value::{Text, Value};
 use super::{checked_arguments, observe};
 use crate::graph::Encoder;
 use cmsl_client::world::Target;
@@ -45,15 +48,20 @@ pub(crate) fn exception_for(error: &CallError) -> Option<Predefined> {
     })
 }
 
-/// Encodes the arguments of a call to a server of this class, followed by the parameter names.
+/// Encodes the arguments of a call to a server of this class, followed by the trailer.
 /// Also returns the servers among them.
 #[track_caller]
 pub(crate) fn encode_call(
     class: Option<&ClassInfo>,
     number: u64,
+    key: Option<&Text>,
     arguments: &impl Arguments,
     cx: &Context,
 ) -> Outcome<(Vec<u8>, Passed)> {
+    let key = key.map(|key| &**key);
+    if let Some(key) = key {
+        keyed::checked(key)?;
+    }
     let class = class.filter(|_| !cx.is_legacy_call);
     let mut encoder = Encoder::copy(cx.heap());
     arguments.write_all(&mut encoder);
@@ -62,7 +70,7 @@ pub(crate) fn encode_call(
     if !cx.is_legacy_call
         && let Ok(bytes) = &mut encoded
     {
-        append_names(bytes, class, number);
+        append_trailer(bytes, class, number, None, key);
     }
     // Not `map_err`: a closure would lose the caller's location.
     match encoded {
@@ -77,13 +85,13 @@ pub(crate) fn encode_call(
 /// The exception that the method raised, `server_failed` or `reentrant_call`.
 #[track_caller]
 pub fn call<T: Value>(
-    server: Server,
+    server: Callee<'_>,
     number: u64,
     arguments: impl Arguments,
     cx: &mut Context,
 ) -> Outcome<T> {
     let class = cx.heap().class_at(server.class);
-    let (mut encoded, passed) = encode_call(class, number, &arguments, cx)?;
+    let (mut encoded, passed) = encode_call(class, number, server.key, &arguments, cx)?;
     let target = Target::Call(server.id);
     let call = observe::send(target, class, number, &arguments, &mut encoded, cx);
     let reply = cx.connector()?.with(|client| {

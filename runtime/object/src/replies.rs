@@ -83,6 +83,12 @@ impl<'a> Entry<'a> {
     }
 }
 
+/// Returns the budget of each partition, in MiB, if together they are to have `mebibytes`.
+#[must_use]
+pub fn share_of(mebibytes: u64, partitions: u32) -> u64 {
+    mebibytes.div_ceil(partitions.max(1).into())
+}
+
 fn is_budget(mebibytes: u64) -> bool {
     (1..=REQUEST_ID_MIB_MAX).contains(&mebibytes)
 }
@@ -154,6 +160,13 @@ impl Reply {
     /// Like `add_to`, for a call that is replayed from a log of release 0.2.0.
     pub(crate) fn add_legacy(execution: &mut Execution, call: Identified) -> Self {
         Self::with_flags(0, execution, call)
+    }
+
+    /// Gives a new partition its share of the default budget.
+    pub(crate) fn add_budget(execution: &mut Execution, partitions: u32) -> Self {
+        let reply = Self::of(Entry::of_budget(share_of(DEFAULT_MIB, partitions)));
+        execution.delta = [&WITH_REPLIES, &*reply.0, &execution.delta].concat();
+        reply
     }
 
     fn with_flags(flags: u8, execution: &mut Execution, (id, call): Identified) -> Self {

@@ -10,6 +10,7 @@ use super::exception::Outcome;
 use super::reference::{Handle, Ref};
 use super::server::{Caller, Replica};
 use super::store::Store;
+use std::any::TypeId;
 use std::sync::Arc;
 
 /// The call dispatch that the compiler generates for each server class.
@@ -61,7 +62,11 @@ impl<T: Served> ServerObject<T> {
     /// Creates a replica without state.
     #[must_use]
     pub fn boxed(code: &'static Code) -> Box<dyn Service> {
-        let new: NewDispatch = |code, classes| Box::new(Self(Context::new(code, classes)));
+        let new: NewDispatch = |code, classes| {
+            let mut cx = Context::new(code, classes);
+            cx.heap.served_class = Some((TypeId::of::<T>(), T::INFO.table));
+            Box::new(Self(cx))
+        };
         Replica::boxed(&T::INFO, code, T::CELLS, new)
     }
 }

@@ -6,6 +6,7 @@
 //! exception and changes nothing. A call may carry a *request id*, an idempotency key under which
 //! its reply is stored for retries.
 
+mod keys;
 mod repetitions;
 mod second_copy;
 mod transaction;
@@ -33,6 +34,7 @@ use super::{
 };
 use crate::limits::{self, ABANDONED};
 use cmsl_base::wire::Wire;
+use cmsl_client::call::keyed::split_partition_call;
 use cmsl_client::call::{RESET_CLOCK, ROLL_BACK, SET_REQUEST_IDS, is_read_only, read_only};
 use repetitions::Expected;
 use second_copy::SecondCopy;
@@ -258,6 +260,12 @@ impl Replica {
         // accept the call later.
         let id = id.filter(|_| !self.has_refused);
         let mut reply = id.map(|id| add_reply(&mut execution, id));
+        if let Some((partitions, _)) = split_partition_call(call)
+            && reply.is_none()
+            && execution.verdict == Verdict::Completed
+        {
+            reply = Some(Reply::add_budget(&mut execution, partitions));
+        }
         let bytes = execution.delta.len() + execution.reply.len();
         if let Some(id) = id
             && bytes > EFFECT_BYTES_MAX
@@ -344,6 +352,10 @@ impl Service for Replica {
         self.replies.usage()
     }
 
+    fn key_count(&self) -> u64 {
+        self.heap().partition().map_or(0, |it| it.key_count())
+    }
+
     fn agenda(&self) -> Option<Arc<Agenda>> {
         self.agendas.committed()
     }
@@ -417,6 +429,7 @@ impl Service for Replica {
     fn review(&mut self) -> Result<(), Damaged> {
         if !self.is_reviewed {
             self.dispatch.context_mut().heap_mut().review(&self.rules)?;
+            self.review_partition()?;
             self.is_reviewed = true;
         }
         if let Some(agenda) = self.agendas.live()

@@ -205,6 +205,11 @@ pub trait Service: Send {
         None
     }
 
+    /// Returns the number of keys, if this is a partition of a keyed server.
+    fn key_count(&self) -> u64 {
+        0
+    }
+
     /// Returns the committed timers and waiting calls, or `None` if the server has never had any.
     fn agenda(&self) -> Option<std::sync::Arc<Agenda>> {
         None

@@ -5,6 +5,7 @@ use super::observe::{MethodName, Observed};
 use super::request::Request;
 use super::waits::Queued;
 use cmsl_base::clock::Time;
+use cmsl_client::call::keyed::request_id_for;
 use cmsl_client::call::queued::Standing;
 use cmsl_client::{CallError, Reply};
 use cmsl_object::{Outcome, raise_call_error};
@@ -73,10 +74,14 @@ impl<T, E> Call<T, E> {
     /// arguments differ.
     ///
     /// A server remembers its latest ids and their replies, 80 MiB of them by default. Read-only
-    /// methods ignore the id.
+    /// methods ignore the id. Each key of a keyed server has its own ids.
     pub fn request_id(mut self, id: impl AsRef<[u8]>) -> Self {
         if let State::New(Ok(request)) = &mut self.state {
-            request.id = blake3::hash(id.as_ref()).as_bytes().first_chunk().copied();
+            let id = blake3::hash(id.as_ref()).as_bytes().first_chunk().copied();
+            request.id = match &request.key {
+                Some(key) => id.map(|id| request_id_for(key, id)),
+                None => id,
+            };
         }
         self
     }

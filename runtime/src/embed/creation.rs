@@ -2,6 +2,7 @@
 
 use super::cluster::Cluster;
 use super::failure::Failure;
+use super::keyed::KeyedCreation;
 use super::remote::Arguments;
 use super::served::{Client, is_in_program};
 use cmsl_client::call::directory::{Reads, Replication};
@@ -9,7 +10,7 @@ use cmsl_client::world::{self, Clock};
 use cmsl_client::{Model, Passed};
 use cmsl_object::value::{List, Text};
 use cmsl_object::{
-    Class, Context, Outcome, Predefined, Raised, Ref, ServerOptions, host, running_server,
+    Class, Context, Keys, Outcome, Predefined, Raised, Ref, ServerOptions, host, running_server,
     start_encoded,
 };
 use std::pin::Pin;
@@ -65,6 +66,7 @@ impl<C: Client> Creation<C> {
             cluster,
             |_| Some(<C::Class as Class>::INFO),
             constructor,
+            None,
             write,
         );
         let finds = to_find.is_some();
@@ -159,6 +161,13 @@ impl<C: Client> Creation<C> {
         self
     }
 
+    /// Makes the server keyed, like `partitions (count)`. `count` is from 1 to 4,096, and cannot be changed
+    /// later. Each key runs the constructor with the given arguments.
+    pub fn partitions(mut self, count: u16) -> KeyedCreation<C> {
+        self.options.partitions = Some(count.into());
+        KeyedCreation(self)
+    }
+
     /// Creates `size` servers with the same properties, like `server C (…)[size]`.
     ///
     /// # Errors
@@ -170,6 +179,13 @@ impl<C: Client> Creation<C> {
     }
 
     async fn create(self) -> Result<Vec<C>, Failure> {
+        let (cluster, servers) = self.start().await?;
+        let one = |item| C::of(cluster.clone(), Ref::to(item));
+        Ok(servers.items().map(one).collect())
+    }
+
+    /// Returns a reference to all new servers or partitions.
+    pub(super) async fn start(self) -> Result<(Cluster, Ref<C::Class>), Failure> {
         let Self {
             cluster,
             mut options,
@@ -195,8 +211,7 @@ impl<C: Client> Creation<C> {
             start(options, cx)
         });
         let servers = servers.await?;
-        let one = |item| C::of(cluster.clone(), Ref::to(item));
-        Ok(servers.items().map(one).collect())
+        Ok((cluster, servers))
     }
 }
 
@@ -209,6 +224,7 @@ fn find_or_create<T: Class>(
     options: &ServerOptions,
     cx: &mut Context,
 ) -> Outcome<Ref<T>> {
+    let keys = options.partitions.map_or(Keys::Without, |_| Keys::With);
     let clock = Clock::here();
     let deadline = clock.now() + CREATE_TIMEOUT;
     // Transient errors: the cluster is unavailable, it has too few hosts so far, or another process
@@ -219,7 +235,7 @@ fn find_or_create<T: Class>(
         Predefined::ResourceExhausted,
     ];
     loop {
-        let outcome = running_server(name, cx).and_then(|found| match found {
+        let outcome = running_server(name, keys, cx).and_then(|found| match found {
             Some(server) => Ok(server),
             None => start_encoded(
                 constructor,

@@ -6,15 +6,16 @@ use super::convert::{Copying, FromValue, ToValue};
 use super::failure::Failure;
 use super::request::Request;
 use cmsl_client::call::REFRESH;
+use cmsl_client::call::keyed::check_key;
 use cmsl_client::{Passed, Reply};
-use cmsl_object::value::Value;
+use cmsl_object::value::{Text, Value};
 use cmsl_object::{
     ARGUMENT_BYTES_MAX, Class, ClassInfo, Context, Encoder, Outcome, Predefined, Raised, Ref,
-    append_names, arguments_too_large, checked_arguments, decode_reply_with, delete, is_refusal,
+    append_trailer, arguments_too_large, checked_arguments, decode_reply_with, delete, is_refusal,
 };
 use std::fmt;
 
-/// A handle to one server of class `C`.
+/// A handle to one server or key of class `C`.
 #[derive(Clone)]
 pub struct Remote<C> {
     /// The cluster in which the server runs.
@@ -44,9 +45,13 @@ impl Arguments<'_> {
         cluster: &Cluster,
         class: impl FnOnce(&Context) -> Option<ClassInfo>,
         number: u64,
+        key: Option<&Text>,
         write: impl FnOnce(&mut Arguments<'_>) -> Outcome<()>,
     ) -> Outcome<(Vec<u8>, Passed)> {
         let encoded = cluster.with_context(|cx| {
+            let key = key.map(|key| &**key);
+            key.map_or(Ok(()), check_key)
+                .map_err(|why| Raised::predefined(Predefined::PreconditionFailed, why))?;
             let out = Encoder::copy(cx.heap());
             let mut arguments = Arguments { out, cx };
             write(&mut arguments)?;
@@ -55,7 +60,7 @@ impl Arguments<'_> {
             let (bytes, passed) = cx.heap().encode_arguments(out, class.as_ref());
             let checked = checked_arguments(class.as_ref(), number, bytes);
             let mut bytes = checked.map_err(Raised::resource_exhausted)?;
-            append_names(&mut bytes, class.as_ref(), number);
+            append_trailer(&mut bytes, class.as_ref(), number, None, key);
             Ok((bytes, passed))
         });
         encoded.map_err(Raised::without_runtime_position)
@@ -99,7 +104,8 @@ impl<C: Class> Remote<C> {
                 .class_at(self.server.server().ok()??.class)
                 .copied()
         };
-        let request = Arguments::encode(&self.cluster, class, method, write).and_then(
+        let key = self.server.server().ok().flatten().and_then(|it| it.key);
+        let request = Arguments::encode(&self.cluster, class, method, key, write).and_then(
             |(arguments, passed)| {
                 if arguments.len() > ARGUMENT_BYTES_MAX {
                     let why = arguments_too_large(C::INFO.name, name, arguments.len());
@@ -108,6 +114,7 @@ impl<C: Class> Remote<C> {
                 let server = self.server.server()?.ok_or_else(Raised::null)?.id;
                 Ok(Request {
                     passed,
+                    key: key.cloned(),
                     ..Request::new(server, method, arguments)
                 })
             },
@@ -127,7 +134,7 @@ impl<C: Class> Remote<C> {
         Call::new::<C>(self.cluster.clone(), "refresh", request, decode)
     }
 
-    /// Deletes the server.
+    /// Deletes the server, or the key.
     ///
     /// # Errors
     /// `server_failed` if the cluster is unreachable.

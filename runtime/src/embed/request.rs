@@ -4,12 +4,15 @@ use super::backend::{Backend, Timer};
 use cmsl_base::clock::Time;
 use cmsl_base::identity::ServerId;
 use cmsl_client::{CallError, Client, Passed, Progress, Reply};
+use cmsl_object::value::Text;
 use std::future::poll_fn;
 use std::time::Duration;
 
 /// A call, ready to be sent.
 pub(super) struct Request {
     pub server: ServerId,
+    /// The key in the arguments, if the server is keyed.
+    pub key: Option<Text>,
     pub method: u64,
     pub arguments: Vec<u8>,
     pub passed: Passed,
@@ -26,6 +29,7 @@ impl Request {
     pub(super) fn new(server: ServerId, method: u64, arguments: Vec<u8>) -> Self {
         Self {
             server,
+            key: None,
             method,
             arguments,
             passed: Passed::default(),

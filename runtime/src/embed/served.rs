@@ -3,7 +3,7 @@
 use super::cluster::Cluster;
 use super::failure::Failure;
 use cmsl_object::value::Text;
-use cmsl_object::{Class, Context, Outcome, Predefined, Raised, Ref, running_server};
+use cmsl_object::{Class, Context, Keys, Outcome, Predefined, Raised, Ref, running_server};
 
 /// A typed client of one server. Generated code implements this trait.
 pub trait Client: Sized + Send + 'static {
@@ -51,13 +51,14 @@ pub(super) fn is_in_program<T: Class>(cx: &Context) -> Outcome<()> {
 /// Returns a client for the running server with this name, or `None` if there is no such server.
 ///
 /// # Errors
-/// `server_failed` if the cluster is unreachable, and `precondition_failed` if it runs another program.
+/// `server_failed` if the cluster is unreachable, `precondition_failed` if it runs another program, and
+/// `bad_cast` if the server is keyed.
 pub async fn find<C: Client>(cluster: &Cluster, name: &str) -> Result<Option<C>, Failure> {
     let name = Text::from(name);
     let found = cluster
         .run(move |cx| {
             is_in_program::<C::Class>(cx)?;
-            running_server(&name, cx).map_err(Raised::without_runtime_position)
+            running_server(&name, Keys::Without, cx).map_err(Raised::without_runtime_position)
         })
         .await?;
     Ok(found.map(|server| C::of(cluster.clone(), server)))

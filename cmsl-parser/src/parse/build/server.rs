@@ -8,7 +8,7 @@ use crate::ast::{
 use crate::diagnostic::{Diagnostic, PROPERTY_FORM, UNKNOWN_PROPERTY, nearest};
 use crate::parse::grammar::Rule;
 
-const PROPERTIES: [&str; 11] = [
+const PROPERTIES: [&str; 12] = [
     "replicas",
     "tolerance",
     "tolerate",
@@ -20,6 +20,7 @@ const PROPERTIES: [&str; 11] = [
     "reads",
     "name",
     "durable",
+    "partitions",
 ];
 
 const MODELS: [&str; 3] = ["correct", "crash", "byzantine"];
@@ -189,6 +190,7 @@ impl<'a> Builder<'a> {
                 let value = (count == 1).then(|| list.pop()).flatten();
                 match word {
                     "replicas" => ("replicas (n)", value.map(PropertyKind::Replicas)),
+                    "partitions" => ("partitions (n)", value.map(PropertyKind::Partitions)),
                     "priority" => ("priority (p)", value.map(PropertyKind::Priority)),
                     "name" => ("name (\"…\")", value.map(PropertyKind::Name)),
                     _ => ("tolerance (t)", value.map(PropertyKind::Tolerance)),

@@ -74,6 +74,7 @@ impl<'a> Builder<'a> {
             ("set", Some(element), None) => TypeKind::Set(element),
             ("bag", Some(element), None) => TypeKind::Bag(element),
             ("list", Some(element), None) => TypeKind::List(element),
+            ("keyed", Some(class), None) => TypeKind::Keyed(class),
             ("future", Some(reply), None) => TypeKind::Future(Some(reply)),
             ("map", Some(key), Some(value)) if count == 2 => TypeKind::Map(key, value),
             _ => {
@@ -92,6 +93,7 @@ fn form(word: &str) -> &'static str {
         "bag" => "`bag<T>`, where T is the element type",
         "list" => "`list<T>`, where T is the element type",
         "map" => "`map<K, V>`, where K is the key type and V is the value type",
+        "keyed" => "`keyed<C>`, where C is a server class",
         _ => "`future<T>`, where T is the reply type, or plain `future`",
     }
 }

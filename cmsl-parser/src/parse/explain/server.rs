@@ -14,7 +14,8 @@ use crate::parse::span;
 use crate::words::is_keyword;
 
 /// The properties that take a value in parentheses.
-const WITH_VALUE: [&str; 6] = [
+const WITH_VALUE: [&str; 7] = [
+    "partitions",
     "replicas",
     "tolerance",
     "tolerate",

@@ -98,7 +98,11 @@ impl<T: AsRef<str>> From<T> for Json {
 
 /// Whether the values of a type can be written as text, in the key of a map or in a query.
 pub(super) fn is_scalar(program: &Program, ty: Type) -> bool {
-    program.types.element(ty).is_none() && !matches!(ty, Type::Class(_) | Type::Error | Type::Blob)
+    program.types.element(ty).is_none()
+        && !matches!(
+            ty,
+            Type::Class(_) | Type::Keyed(_) | Type::Error | Type::Blob
+        )
 }
 
 /// Returns the JSON form of a folded default value, unless it can be computed only at run time.

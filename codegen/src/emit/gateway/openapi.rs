@@ -56,6 +56,13 @@ const PROBLEMS: [(u16, &str, &str); 12] = [
     ),
 ];
 
+/// The receiver that a path names.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Target {
+    Server,
+    Key,
+}
+
 struct Document<'a> {
     program: &'a Program,
     schemas: Schemas<'a>,
@@ -72,7 +79,16 @@ pub fn openapi(program: &Program, name: &str) -> Option<String> {
         ids: BTreeSet::new(),
     };
     let operations = operations(program, gateway);
-    let mut paths: Vec<(String, Json)> = operations.iter().map(|it| document.path(it)).collect();
+    let mut paths: Vec<(String, Json)> = Vec::new();
+    for operation in &operations {
+        let class = operation.exposed.class;
+        if !program.has_only_keys(class) {
+            paths.push(document.path(operation, Target::Server));
+        }
+        if program.may_have_keys(class) {
+            paths.push(document.path(operation, Target::Key));
+        }
+    }
     let classes: BTreeSet<ClassId> = gateway.methods.iter().map(|it| it.class).collect();
     let tag = |id| {
         described(
@@ -144,7 +160,7 @@ fn name_in_path(name: &str, about: &str) -> Json {
 }
 
 impl Document<'_> {
-    fn path(&mut self, operation: &Operation<'_>) -> (String, Json) {
+    fn path(&mut self, operation: &Operation<'_>, target: Target) -> (String, Json) {
         let class = self.program.class_name(operation.exposed.class);
         let name = &self.program.method(operation.exposed.method).name;
         let id = format!("{class}_{name}");
@@ -171,19 +187,28 @@ impl Document<'_> {
             let content = object!("application/json" => object!("schema" => schema));
             object!("required" => Json::word(is_required), "content" => content)
         });
+        let about = "The key, which has 1 to 1,024 bytes and is neither `.` nor `..`. Its first change creates it.";
+        let (mut id, mut parameters, mut receiver) = (id, Vec::new(), "{server}");
+        if target == Target::Key {
+            if !self.program.has_only_keys(operation.exposed.class) {
+                id.push_str("_by_key");
+            }
+            parameters.push(name_in_path("server_key", about));
+            receiver = "{server}/{server_key}";
+        }
         let post = self
-            .operation(operation, &id, Vec::new())
+            .operation(operation, &id, parameters.clone())
             .with("requestBody", body);
         let get = operation.allows_get.then(|| {
             let query = operation.parameters.iter().map(|(name, ty, default)| {
                 let schema = self.schemas.of(*ty, Use::Result);
                 object!("name" => name, "in" => "query", "required" => Json::word(default.is_none()), "schema" => schema)
             });
-            let query = query.collect();
+            let query = parameters.into_iter().chain(query).collect();
             self.operation(operation, &format!("{id}_get"), query)
         });
         (
-            format!("/{class}/{{server}}/{name}"),
+            format!("/{class}/{receiver}/{name}"),
             object!("post" => post).with("get", get),
         )
     }

@@ -198,6 +198,13 @@ impl<'a> Schemas<'a> {
             }
             Type::Enum(id) => self.enumeration(id),
             Type::Class(id) => self.family(id, place),
+            Type::Keyed(_) => {
+                let server = record([("name", name_schema(place), true)], place);
+                any_of([
+                    server.with("description", Some("A keyed server.")),
+                    typed("null"),
+                ])
+            }
             Type::Map(key, value) => {
                 self.map(program.types.at(key), program.types.at(value), place)
             }
@@ -277,6 +284,8 @@ impl<'a> Schemas<'a> {
         let mut members = Vec::from_iter(is_tagged(program, id).then_some(tag));
         if class.kind == ClassKind::Server {
             members.push(("name", name_schema(place), true));
+            let key = typed("string").with("description", Some("Present if the server is keyed."));
+            members.extend(program.may_have_keys(id).then_some(("key", key, false)));
         }
         members.extend(
             program

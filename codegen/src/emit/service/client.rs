@@ -57,7 +57,7 @@ impl Service<'_> {
     fn is_passed(&self, ty: Type) -> bool {
         let at = |id| self.program.types.at(id);
         match ty {
-            Type::Blob => true,
+            Type::Blob | Type::Keyed(_) => true,
             Type::List(id) => self.is_passed(at(id)),
             Type::Map(key, value) => self.emitter.is_plain_key(key) && self.is_passed(at(value)),
             _ => self.emitter.is_plain(ty),
@@ -91,7 +91,7 @@ impl Service<'_> {
                     embed::find(cluster, server_name).await
                 }
 
-                /// Deletes the server and all its state.
+                /// Deletes the server and all its state. The client of a key deletes only that key.
                 pub async fn delete(self) -> Result<(), embed::Failure> {
                     self.remote.delete().await
                 }
@@ -230,7 +230,7 @@ impl Service<'_> {
             self.owned(method.result),
         );
         let result = match method.result {
-            Type::Class(_) => quote!(Option<#owned>),
+            Type::Class(_) | Type::Keyed(_) => quote!(Option<#owned>),
             _ => owned,
         };
         let owner = self.emitter.class_path(method.class, elsewhere());
@@ -290,7 +290,7 @@ impl Service<'_> {
             let (ty, passed, borrow) = match local.ty {
                 Type::String => (quote!(impl std::convert::AsRef<str>), quote!(&#name), ""),
                 Type::Bytes => (quote!(impl std::convert::AsRef<[u8]>), quote!(&#name), ""),
-                Type::Blob => (quote!(&#owned), quote!(#name), "&"),
+                Type::Blob | Type::Keyed(_) => (quote!(&#owned), quote!(#name), "&"),
                 Type::List(id) | Type::Bag(id) => {
                     let item = self.owned(self.program.types.at(id));
                     (quote!(&[#item]), quote!(#name), "&")

@@ -27,6 +27,10 @@ impl Service<'_> {
                 let name = &self.classes[id.index()];
                 quote!(#name)
             }
+            Type::Keyed(id) => {
+                let name = &self.classes[id.index()];
+                quote!(embed::Keyed<#name>)
+            }
             Type::Array(_) => self.emitter.data_type(ty),
             _ => crate::emit::external::collection(ty, inner)
                 .unwrap_or_else(|| self.emitter.data_type(ty)),

@@ -71,6 +71,8 @@ pub struct Class {
     pub invariants: Vec<Invariant>,
     /// The public constructors of a server class.
     pub constructors: Vec<Method>,
+    /// The constructors that keyed servers of the class may run for their keys.
+    pub key_constructors: Vec<Method>,
     /// The public methods of a server class.
     pub methods: Vec<Method>,
     /// The methods of a server class for which the program sets timers. Release 0.3.0 did not list them.
@@ -281,6 +283,7 @@ impl Class {
             attributes: attributes.collect::<Option<_>>()?,
             invariants: items(value, "invariants", invariant)?,
             constructors: items(value, "constructors", Method::read)?,
+            key_constructors: items(value, "key_constructors", Method::read)?,
             timers: items(value, "timers", Method::read)?,
             methods: methods.map(Method::read).collect::<Option<_>>()?,
             name,
@@ -310,6 +313,11 @@ impl Class {
                 names(&self.protocols),
             ),
             ("bases", !self.bases.is_empty(), names(&self.bases)),
+            (
+                "key_constructors",
+                !self.key_constructors.is_empty(),
+                calls(&self.key_constructors),
+            ),
             ("attributes", true, Json::array(attributes)),
             (
                 "invariants",
@@ -379,6 +387,11 @@ mod tests {
             was: vec![own("shop")],
             is_stored: true,
             is_server: true,
+            key_constructors: vec![Method {
+                name: "store".to_owned(),
+                result: "void".to_owned(),
+                ..Method::default()
+            }],
             protocols: vec![own("logical")],
             bases: vec![own("base")],
             invariants: vec![Invariant {

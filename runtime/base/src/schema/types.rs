@@ -11,6 +11,8 @@ pub enum Type {
     Plain(String),
     /// A reference to objects of this class.
     Reference(String),
+    /// A reference to a keyed server of this class, written as `keyed CLASS`.
+    Keyed(String),
     /// An enumeration with its values in order.
     Enumeration(Vec<String>),
     /// A collection with its element type, or with the key and value types of a map.
@@ -60,6 +62,7 @@ const PLAIN: [&str; 23] = [
     "error",
     "void",
 ];
+const KEYED: &str = "keyed ";
 const COLLECTIONS: [(&str, Kind); 4] = [
     ("list", Kind::List),
     ("set", Kind::Set),
@@ -129,6 +132,8 @@ impl Text<'_> {
             }
         } else if PLAIN.contains(&name.as_str()) {
             Type::Plain(name)
+        } else if let Some(class) = name.strip_prefix(KEYED) {
+            Type::Keyed(class.to_owned())
         } else if name.starts_with("extern ") {
             Type::Nothing
         } else {
@@ -172,7 +177,9 @@ impl Type {
                 wider || was == is || was == "float" && is == "double"
             }
             (Type::Enumeration(_), Type::Enumeration(_)) | (Type::Nothing, Type::Nothing) => true,
-            (Type::Reference(was), Type::Reference(is)) => was == is,
+            (Type::Reference(was), Type::Reference(is)) | (Type::Keyed(was), Type::Keyed(is)) => {
+                was == is
+            }
             (Type::Collection(was, of), Type::Collection(is, others)) => {
                 let fits = match (was, is) {
                     (Kind::Array(was), Kind::Array(is)) => was <= is,
@@ -188,7 +195,7 @@ impl Type {
     #[must_use]
     pub fn classes(&self) -> Vec<&str> {
         match self {
-            Type::Reference(class) => vec![class],
+            Type::Reference(class) | Type::Keyed(class) => vec![class],
             Type::Collection(_, of) => of.iter().flat_map(Type::classes).collect(),
             Type::Plain(_) | Type::Enumeration(_) | Type::Nothing => Vec::new(),
         }
@@ -221,8 +228,12 @@ pub fn with_class_names<'a>(ty: &str, rename: impl Fn(&str) -> Option<&'a str>) 
     for part in ty.split_inclusive(DELIMITERS) {
         let name = part.trim_end_matches(DELIMITERS).trim();
         let is_class = !is_in_enumeration && !part.ends_with(['{', '<']) && !PLAIN.contains(&name);
-        match rename(name).filter(|_| is_class) {
-            Some(renamed) => text.push_str(&part.replacen(name, renamed, 1)),
+        let name = name.strip_prefix(KEYED).unwrap_or(name);
+        match rename(name)
+            .filter(|_| is_class)
+            .zip(part.rsplit_once(name))
+        {
+            Some((renamed, (before, after))) => text.extend([before, renamed, after]),
             None => text.push_str(part),
         }
         is_in_enumeration = (is_in_enumeration || part.ends_with('{')) && !part.ends_with('}');
@@ -271,6 +282,7 @@ mod tests {
     fn only_the_names_of_classes_are_replaced() {
         let renamed = |ty| with_class_names(ty, |name| (name == "item").then_some("a::b"));
         assert_eq!(renamed("item[3]"), "a::b[3]");
+        assert_eq!(renamed("list<keyed item>"), "list<keyed a::b>");
         assert_eq!(
             renamed("map<item {item, items}, list<item>>"),
             "map<item {item, items}, list<a::b>>"

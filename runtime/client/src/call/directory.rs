@@ -3,6 +3,7 @@
 mod keys;
 mod tokens;
 
+use super::keyed::{Partitions, split_partition_call};
 use cmsl_base::identity::{HostId, PublicKey, ServerId, SignedConfiguration};
 use cmsl_base::wire::{Reader, Wire, WireError, Writer};
 use cmsl_base::{wire_enum, wire_struct};
@@ -33,7 +34,7 @@ pub struct ServerSpec {
     pub class: String,
     /// The encoded constructor call, which each new server executes as its first command.
     pub args: Vec<u8>,
-    /// Number of servers (`server C[n]`). 0 is treated as 1.
+    /// Number of servers (`server C[n]`), or of partitions. 0 is treated as 1.
     pub count: u32,
     /// The declared number of replicas. It is raised to the minimum that `tolerance` requires.
     pub replicas: u32,
@@ -55,6 +56,12 @@ pub struct ServerSpec {
 }
 
 impl ServerSpec {
+    /// Returns the number of partitions, if the server is keyed.
+    #[must_use]
+    pub fn partitions(&self) -> Option<u32> {
+        Some(split_partition_call(&self.args)?.0)
+    }
+
     /// Whether the server asks for no fault tolerance: it has one replica, in memory.
     #[must_use]
     pub fn is_plain(&self) -> bool {
@@ -195,6 +202,8 @@ pub enum DirectoryReply {
     Created(Vec<ServerId>),
     /// If a server was found: the index of its class in the request, and its id.
     Found(Option<(u32, ServerId)>),
+    /// Like `Found`, for a keyed server. From cluster version 4.
+    FoundKeyed(u32, Partitions),
     Deleted,
     /// There are too few hosts. The message gives the required and the available number.
     Exhausted(String),
@@ -314,4 +323,5 @@ wire_enum!(DirectoryReply, 1, "directory reply" {
     9 => Keys(keys),
     10 => Tokens(tokens),
     11 => Movable(servers),
+    12 => FoundKeyed(class, partitions),
 });

@@ -4,6 +4,7 @@ use super::nested::is_nested;
 use super::session::Kind;
 use super::{CallError, Client, Passed, Reply, ServerSpec, Ticket};
 use crate::call::directory::{Admission, DirectoryCall, DirectoryReply};
+use crate::call::keyed::Partitions;
 use crate::call::{CONTEND, Call, REFRESH, is_read_only};
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{HostId, PublicKey, ServerId};
@@ -20,6 +21,13 @@ const TIMEOUT: Duration = Duration::from_millis(1500);
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 /// Time for which [`Client::end`] waits for the directory.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// A server that has been looked up by name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Found {
+    Server(ServerId),
+    Keyed(Partitions),
+}
 
 impl Client {
     /// Creates the servers of one `server` expression, and waits until all of them accept commands.
@@ -326,7 +334,7 @@ impl Client {
     }
 
     /// Looks up a running server by name, trying `classes` in order. Returns the index of the
-    /// matching class and the server.
+    /// matching class and the server, or its first partition.
     ///
     /// # Errors
     /// `ServerFailed` if the directory is unavailable.
@@ -335,6 +343,20 @@ impl Client {
         classes: &[&str],
         name: &str,
     ) -> Result<Option<(usize, ServerId)>, CallError> {
+        Ok(self
+            .look_up(classes, name)?
+            .map(|(class, found)| match found {
+                Found::Server(server) => (class, server),
+                Found::Keyed(partitions) => (class, partitions.first()),
+            }))
+    }
+
+    /// Like [`Client::find`], and tells whether the server is keyed.
+    pub fn look_up(
+        &mut self,
+        classes: &[&str],
+        name: &str,
+    ) -> Result<Option<(usize, Found)>, CallError> {
         let call = DirectoryCall::Find {
             classes: classes.iter().map(|&class| class.to_owned()).collect(),
             name: name.to_owned(),
@@ -346,7 +368,10 @@ impl Client {
         });
         match reply? {
             DirectoryReply::Found(found) => {
-                Ok(found.map(|(class, server)| (class as usize, server)))
+                Ok(found.map(|(class, server)| (class as usize, Found::Server(server))))
+            }
+            DirectoryReply::FoundKeyed(class, partitions) => {
+                Ok(Some((class as usize, Found::Keyed(partitions))))
             }
             reply => Err(unexpected(&reply)),
         }
@@ -507,6 +532,7 @@ fn unexpected(reply: &DirectoryReply) -> CallError {
         DirectoryReply::Exhausted(why) => CallError::ResourceExhausted(why.clone()),
         DirectoryReply::Created(_)
         | DirectoryReply::Found(_)
+        | DirectoryReply::FoundKeyed(..)
         | DirectoryReply::Deleted
         | DirectoryReply::Invited(_)
         | DirectoryReply::Done

@@ -2,15 +2,19 @@
 
 use super::json::{Json, shown};
 use super::scalar::NO_HOST;
-use super::{Level, NULL, OBJECT, SERVER, push_segment};
+use super::{KEY, KEYED, Level, NULL, OBJECT, SERVER, push_segment};
 use crate::model::{Method, Model, Scalar, Type};
 use crate::names::Names;
 use crate::problem::{self, Problem};
+use cmsl_runtime::call::keyed::check_key;
+use cmsl_runtime::client::Found;
 use cmsl_runtime::object::ARGUMENT_BYTES_MAX;
-use cmsl_runtime::wire::Writer;
+use cmsl_runtime::wire::{Wire as _, Writer};
 use percent_encoding::percent_decode_str;
 use std::borrow::Cow;
 use std::collections::VecDeque;
+
+const NOT_KEYED: &str = "the server was created without `partitions`, so it has no keys";
 
 /// The part of a request that has the arguments.
 #[derive(Clone, Copy)]
@@ -208,7 +212,12 @@ pub(super) fn zero(ty: &Type, to: &mut Writer) {
             to.length(*length);
             return (0..*length).for_each(|_| zero(item, to));
         }
-        Type::Octets | Type::Blob | Type::Reference(_) | Type::List(_, None) | Type::Map(..) => 1,
+        Type::Octets
+        | Type::Blob
+        | Type::Reference(_)
+        | Type::Keyed(_)
+        | Type::List(_, None)
+        | Type::Map(..) => 1,
     };
     (0..bytes).for_each(|_| to.u8(0));
 }
@@ -249,7 +258,7 @@ impl<'j> Encoder<'_, '_, 'j> {
             (Type::Void, _) => {}
             (Type::Scalar(ty), _) => self.scalar(ty, json)?,
             (Type::Octets, _) => self.scalar(&Scalar::Bytes, json)?,
-            (Type::Blob | Type::Reference(_), Json::Null) => self.out.u8(NULL),
+            (Type::Blob | Type::Reference(_) | Type::Keyed(_), Json::Null) => self.out.u8(NULL),
             (Type::Error, _) => {
                 only_members(json, ["code", "message"].into_iter())?;
                 let (bytes, is_signed) = (4, true);
@@ -271,7 +280,10 @@ impl<'j> Encoder<'_, '_, 'j> {
             (&Type::Reference(Some(class)), Json::Object(_)) => {
                 self.reference(class, json, inverse)?
             }
-            (Type::Reference(_), _) => return Err(expected("an object or null", json)),
+            (&Type::Keyed(Some(class)), Json::Object(_)) => self.keyed(class, json)?,
+            (Type::Reference(_) | Type::Keyed(_), _) => {
+                return Err(expected("an object or null", json));
+            }
             (Type::List(item, length), Json::Array(items))
                 if length.is_none_or(|it| it == items.len()) =>
             {
@@ -358,17 +370,47 @@ impl<'j> Encoder<'_, '_, 'j> {
             }
         };
         if classes[class].about.is_server {
-            only_members(json, ["name", "@class"].into_iter())?;
-            let found = self.names.server(class, required_text(json, "name")?);
-            let (server, class) = found.map_err(|problem| (json, problem))?;
-            self.out.u8(SERVER);
-            self.out.u64(server.0);
-            self.class(class);
+            self.server(class, json)?;
         } else {
             self.queue.push_back((json, class, inverse));
             self.numbered(self.objects);
             self.objects += 1;
         }
+        Ok(())
+    }
+
+    /// Writes a reference to a server, or to one of its keys.
+    fn server(&mut self, class: usize, json: &'j Json<'j>) -> Encoded<'j> {
+        only_members(json, ["name", "key", "@class"].into_iter())?;
+        let found = self.names.server(class, required_text(json, "name")?);
+        let (server, class) = found.map_err(|problem| (json, problem))?;
+        match (server, json.member("key")) {
+            (Found::Server(id), None) => {
+                self.out.u8(SERVER);
+                self.out.u64(id.0);
+            }
+            (Found::Keyed(partitions), _) => {
+                let key = required_text(json, "key")?;
+                check_key(key).map_err(|why| (json, invalid(why)))?;
+                self.out.u8(KEY);
+                self.out.u64(partitions.of_key(key).0);
+                self.out.str(key);
+            }
+            (Found::Server(_), Some(key)) => return Err((key, invalid(NOT_KEYED))),
+        }
+        self.class(class);
+        Ok(())
+    }
+
+    fn keyed(&mut self, class: usize, json: &'j Json<'j>) -> Encoded<'j> {
+        only_members(json, ["name"].into_iter())?;
+        let found = self.names.server(class, required_text(json, "name")?);
+        let (Found::Keyed(partitions), class) = found.map_err(|problem| (json, problem))? else {
+            return Err((json, invalid(NOT_KEYED)));
+        };
+        self.out.u8(KEYED);
+        partitions.write(&mut self.out);
+        self.class(class);
         Ok(())
     }
 

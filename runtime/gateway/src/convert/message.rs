@@ -1,8 +1,9 @@
 //! Finds the objects in a reply, so that they can be read in any order.
 
-use super::{Level, NULL, OBJECT, SERVER, SEVERAL};
+use super::{GROUP, KEY, KEYED, Level, NULL, OBJECT, SERVER};
 use crate::model::{Layout, Model, Scalar, Type};
-use cmsl_runtime::wire::Reader;
+use cmsl_runtime::call::keyed::Partitions;
+use cmsl_runtime::wire::{Reader, Wire as _};
 use std::sync::Arc;
 
 pub(super) struct Message<'a> {
@@ -74,8 +75,8 @@ impl<'a> Message<'a> {
             Type::Error => _ = from.i32().and_then(|_| from.bytes()).ok()?,
             Type::Blob if from.varint().ok()? == 0 => {}
             Type::Blob => _ = from.varint().ok()?,
-            Type::Reference(_) => match from.u8().ok()? {
-                SEVERAL => (0..from.count(1).ok()?)
+            Type::Reference(_) | Type::Keyed(_) => match from.u8().ok()? {
+                GROUP => (0..from.count(1).ok()?)
                     .try_for_each(|_| self.skip_item(from.u8().ok()?, from))?,
                 tag => self.skip_item(tag, from)?,
             },
@@ -96,6 +97,16 @@ impl<'a> Message<'a> {
             NULL => Some(()),
             OBJECT => from.varint().ok().map(drop),
             SERVER => from.u64().ok().and_then(|_| self.layout(from)).map(drop),
+            KEY => from
+                .u64()
+                .and_then(|_| from.str())
+                .ok()
+                .and_then(|_| self.layout(from))
+                .map(drop),
+            KEYED => Partitions::read(from)
+                .ok()
+                .and_then(|_| self.layout(from))
+                .map(drop),
             _ => None,
         }
     }

@@ -5,9 +5,10 @@
 
 use super::arguments::zero;
 use super::message::Message;
-use super::{DEPTH_MAX, Level, NULL, OBJECT, SERVER, push_segment};
+use super::{DEPTH_MAX, KEY, KEYED, Level, NULL, OBJECT, SERVER, push_segment};
 use crate::model::{Class, Model, Scalar, Type};
 use crate::names::Names;
+use cmsl_runtime::call::keyed::Partitions;
 use cmsl_runtime::client::BlobId;
 use cmsl_runtime::identity::ServerId;
 use cmsl_runtime::object::{Predefined, ReplyHead};
@@ -201,7 +202,7 @@ impl Printer<'_, '_> {
                 self.out.push(b'}');
             }
             (Type::Blob, _) => self.blob(from)?,
-            (Type::Reference(_), _) => self.reference(from)?,
+            (Type::Reference(_) | Type::Keyed(_), _) => self.reference(from)?,
             (Type::List(item, _), own) => {
                 let own = if let Type::List(own, _) = own {
                     own
@@ -263,8 +264,12 @@ impl Printer<'_, '_> {
         match from.u8()? {
             NULL => self.optional(None),
             OBJECT => self.object(from.varint()?.try_into().map_err(|_| MALFORMED)?)?,
-            SERVER => {
-                let name = self.names.name_of(ServerId(from.u64()?));
+            tag @ (SERVER | KEY | KEYED) => {
+                let name = self.names.name_of(match tag {
+                    KEYED => from.value::<Partitions>()?.first(),
+                    _ => ServerId(from.u64()?),
+                });
+                let key = (tag == KEY).then(|| from.str()).transpose()?;
                 let class = match from.varint()?.checked_sub(1) {
                     Some(known) => self
                         .message
@@ -275,8 +280,13 @@ impl Printer<'_, '_> {
                 };
                 let class = &self.model.classes[class.ok_or(UNKNOWN_CLASS)?];
                 self.nested(*b"{}", |this| {
-                    this.tag(class);
+                    if tag != KEYED {
+                        this.tag(class);
+                    }
                     this.text_member("name", name);
+                    if let Some(key) = key {
+                        this.text_member("key", Some(key.to_owned()));
+                    }
                     Ok(())
                 })?;
             }

@@ -1,5 +1,6 @@
-//! `/CLASS/NAME/METHOD`: calls a method of a named server.
+//! `/CLASS/NAME/METHOD` and `/CLASS/NAME/KEY/METHOD`: calls a method of a named server, or of one of its keys.
 
+mod receiver;
 mod repetitions;
 
 use super::{Answer, headers, not_allowed};
@@ -19,12 +20,12 @@ use cmsl_runtime::call::{REFRESH, changing, is_read_only};
 use cmsl_runtime::client::{CallError, Reply};
 use cmsl_runtime::embed::upstream::{EncodedCall, MethodName, Refused, is_withdrawn};
 use cmsl_runtime::embed::{Reads, Replication};
-use cmsl_runtime::kernel::directory::Entry;
 use cmsl_runtime::kernel::monitoring::log::Level;
 use cmsl_runtime::message::blocked::DEADLOCK;
 use cmsl_runtime::object::replies::Typed;
 use cmsl_runtime::object::{Predefined, append_trailer};
 use futures_util::future::{Either, select};
+use receiver::Receiver;
 use repetitions::Inquiry;
 use std::pin::pin;
 use std::time::Duration;
@@ -39,6 +40,7 @@ const DEADLOCK_DETAIL: &str = "the method was rolled back to break a deadlock, a
 pub async fn answer(
     gateway: &Gateway,
     [class, name, method]: &[String; 3],
+    server_key: Option<&str>,
     request: Request,
 ) -> Answer {
     let (request, body) = request.into_parts();
@@ -50,7 +52,7 @@ pub async fn answer(
             return Box::pin(repetitions::of_unknown_method(
                 gateway,
                 &caller,
-                path,
+                (path, server_key),
                 (&request, body),
                 problem,
             ))
@@ -80,13 +82,14 @@ pub async fn answer(
         );
         Problem::new(problem::NOT_FOUND, detail)
     })?;
+    let server = Receiver::of(&server, server_key, path)?;
     let (past, is_read) = (gateway.past_of(method), is_read_only(method.about.number));
     let key = match is_read {
-        _ if server.protocol.kind() == Replication::Register => None,
+        _ if server.protocol == Replication::Register => None,
         true => repetitions::key_of_read(gateway, &caller, &request, past),
         false => Some(headers::idempotency_key(&request.headers)?),
     };
-    let mut request_id = key.and_then(|key| caller.request_id(key));
+    let mut request_id = key.and_then(|key| server.request_id(&caller, key));
     let (mut memory, query) = (Memory::default(), request.uri.query().unwrap_or_default());
     let mut names = Names::new(gateway, &caller);
     let Arguments {
@@ -138,6 +141,7 @@ pub async fn answer(
         Some(class),
         number,
         request_id.map(|_| fingerprint),
+        server_key,
     );
     gateway
         .capacity
@@ -209,7 +213,7 @@ struct Encoded {
 async fn send(
     gateway: &Gateway,
     method: &Method,
-    server: &Entry,
+    server: &Receiver<'_>,
     headers: &HeaderMap,
     call: Encoded,
     request_id: Option<[u8; 16]>,

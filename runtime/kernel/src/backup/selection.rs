@@ -20,6 +20,9 @@ impl Selection {
     pub(super) fn among(&self, catalogue: &Catalogue) -> Result<Vec<Arc<Entry>>, Failed> {
         let mut all = Vec::from_iter(catalogue.entries().filter(|it| it.durable).cloned());
         let (only, except) = (matching(&all, &self.only)?, matching(&all, &self.except)?);
+        // A keyed server is included whole or not at all.
+        let [only, except] =
+            [only, except].map(|it| BTreeSet::from_iter(catalogue.with_all_partitions(&it)));
         all.retain(|it| (only.is_empty() || only.contains(&it.id)) && !except.contains(&it.id));
         if all.is_empty() && !except.is_empty() {
             return Err(Failed::new("--except leaves no server"));
@@ -28,8 +31,8 @@ impl Selection {
     }
 }
 
-fn matching(all: &[Arc<Entry>], words: &[String]) -> Result<BTreeSet<ServerId>, Failed> {
-    let mut servers = BTreeSet::new();
+fn matching(all: &[Arc<Entry>], words: &[String]) -> Result<Vec<ServerId>, Failed> {
+    let mut servers = Vec::new();
     for word in words {
         let mut found = Vec::from_iter(all.iter().filter(|it| it.name.as_ref() == Some(word)));
         if found.is_empty() {

@@ -14,7 +14,7 @@ use cmsl_net::transport::Access;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::commands::polling::{ANSWER, POLL_INTERVAL, TIMEOUT, call_server, named, status_of};
+use crate::commands::polling::{ANSWER, POLL_INTERVAL, TIMEOUT, call_server, matching, status_of};
 
 /// Time for which a reason to refuse must last. Short methods and replays end sooner.
 const OBSTACLE_LASTS: Duration = Duration::from_secs(1);
@@ -39,7 +39,11 @@ pub enum AbandonMode {
 pub fn abandon(cluster: &Contact, name: &str, mode: AbandonMode) -> Result<String, CommandError> {
     let access = cluster.access();
     let status = status_of(cluster, &access)?;
-    let view = named(&status, name)?;
+    let views = matching(&status, name)?;
+    let longest = views
+        .iter()
+        .max_by_key(|it| methods(it).map(|method| method.age).max());
+    let view = longest.unwrap_or(&views[0]);
     let (server, title) = (view.about.server, view.title());
     let Some(method) = methods(view).max_by_key(|method| method.age) else {
         return Err(CommandError::NothingToAbandon { server: title });
@@ -297,23 +301,25 @@ fn runs_same_batch(before: &ServerView, latest: &ServerView) -> bool {
 /// Fails if there are none, or if the server is unavailable.
 pub fn abandon_timers(cluster: &Contact, name: &str) -> Result<String, CommandError> {
     let status = status_of(cluster, &cluster.access())?;
-    let view = named(&status, name)?;
-    let (server, title) = (view.about.server, view.title());
-    let mut reports = view
-        .replicas
-        .iter()
-        .filter_map(|(host, _)| status.health(*host, server));
+    let mut views = matching(&status, name)?;
+    let title = views[0].title();
+    views.retain(|view| {
+        let hosts = view.replicas.iter();
+        let mut reports = hosts.filter_map(|(host, _)| status.health(*host, view.about.server));
+        reports.any(|it| it.suspended_timers > 0)
+    });
     let has_none = || {
         CommandError::Refused(format!(
             "{title} has no due timers that the program cannot run"
         ))
     };
-    if !reports.any(|it| it.suspended_timers > 0) {
-        return Err(has_none());
+    let (connector, mut count) = (cluster.connector(), Some(0));
+    for view in views {
+        // The report may come from a replica that lags, so the server counts what it removes.
+        let reply = call_server(cluster, &connector, view.about.server, DROP_TIMERS, &[])?;
+        let removed = reply.and_then(|it| it.last_chunk().copied().map(u64::from_le_bytes));
+        count = count.zip(removed).map(|(before, removed)| before + removed);
     }
-    // The report may come from a replica that lags, so the server counts what it removes.
-    let reply = call_server(cluster, &cluster.connector(), server, DROP_TIMERS, &[])?;
-    let count = reply.and_then(|it| it.last_chunk().copied().map(u64::from_le_bytes));
     match count {
         None => Err(CommandError::Refused(format!(
             "{title} executes no calls; check `kernel status`"

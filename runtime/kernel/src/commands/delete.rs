@@ -24,13 +24,17 @@ pub fn delete(
             "the directory cannot be deleted".to_owned(),
         ));
     }
+    let servers = match status.partition(view) {
+        Some(keyed) => format!("all {} partitions", keyed.count),
+        None => server.to_string(),
+    };
     if confirmation == Confirmation::Missing {
         return Err(CommandError::Refused(format!(
-            "this would delete {title} ({server}) with all its data. Nothing was changed. Repeat the \
+            "this would delete {title} ({servers}) with all its data. Nothing was changed. Repeat the \
              command with --yes to delete it."
         )));
     }
     let deleted = cluster.connector().with(|client| client.delete(&[server]));
     deleted.map_err(CommandError::Call)?;
-    Ok(format!("deleted {title} ({server})"))
+    Ok(format!("deleted {title} ({servers})"))
 }

@@ -82,11 +82,20 @@ pub(super) fn liars(status: &ClusterStatus) -> usize {
         .map_or(0, |it| it.tolerance.into())
 }
 
-/// Finds the server with this name or, failing that, with this class or id.
+/// Finds the server with this name or, failing that, with this class or id. Of a keyed server, returns the
+/// first partition that matches.
 pub(crate) fn named<'a>(
     status: &'a ClusterStatus,
     name: &str,
 ) -> Result<&'a ServerView, CommandError> {
+    Ok(matching(status, name)?[0])
+}
+
+/// Like [`named`], but returns all partitions that match. The result is not empty.
+pub(crate) fn matching<'a>(
+    status: &'a ClusterStatus,
+    name: &str,
+) -> Result<Vec<&'a ServerView>, CommandError> {
     let all = || status.servers.iter();
     let mut found: Vec<&ServerView> = all()
         .filter(|view| view.about.name.as_deref() == Some(name))
@@ -98,7 +107,13 @@ pub(crate) fn named<'a>(
         );
     }
     match found[..] {
-        [view] => Ok(view),
+        [_] => Ok(found),
+        [first, ..]
+            if let keyed @ Some(_) = status.partition(first)
+                && found.iter().all(|it| status.partition(it) == keyed) =>
+        {
+            Ok(found)
+        }
         [] if status.server(ServerId::DIRECTORY).is_none() => Err(CommandError::Refused(format!(
             "cannot look up {name}, because too few hosts have answered; check `kernel status`"
         ))),

@@ -3,6 +3,7 @@
 use super::CommandError;
 use crate::commands::polling::{named, status_of, wait_for};
 use cmsl_base::identity::ServerId;
+use cmsl_base::sorted::SortedMap;
 use cmsl_client::call::directory::{DirectoryCall, DirectoryReply};
 use cmsl_client::contact::Contact;
 use cmsl_net::status::{Availability, ServerView};
@@ -29,26 +30,35 @@ pub fn set_tolerance(cluster: &Contact, wanted: &Tolerance) -> Result<String, Co
         let why = "the tolerance of the directory follows from the number of hosts";
         return Err(CommandError::Refused(why.to_owned()));
     }
-    if view.availability == Availability::Unavailable {
+    let servers = status.with_all_partitions(view);
+    if servers
+        .iter()
+        .any(|it| it.availability == Availability::Unavailable)
+    {
         let why =
             format!("{title} is unavailable, so its replicas cannot change; check `kernel status`");
         return Err(CommandError::Refused(why));
     }
-    let call = DirectoryCall::SetTolerance {
-        server,
-        tolerance,
-        replicas: wanted.replicas,
-    };
-    let replicas = cluster.connector().with(|client| {
-        client.ask_directory_for(&call, |reply| match reply {
-            DirectoryReply::Replicas(count) => Some(usize::from(*count)),
-            _ => None,
-        })
-    });
-    let replicas = replicas.map_err(CommandError::Call)?;
-    let is_done = |view: &ServerView| {
+    let (mut targets, mut replicas) = (SortedMap::new(), 0);
+    let connector = cluster.connector();
+    for server in servers.iter().map(|it| it.about.server) {
+        let call = DirectoryCall::SetTolerance {
+            server,
+            tolerance,
+            replicas: wanted.replicas,
+        };
+        let target = connector.with(|client| {
+            client.ask_directory_for(&call, |reply| match reply {
+                DirectoryReply::Replicas(count) => Some(usize::from(*count)),
+                _ => None,
+            })
+        });
+        replicas = target.map_err(CommandError::Call)?;
+        targets.insert(server, replicas);
+    }
+    let is_done = |view: &&ServerView| {
         let about = &view.about;
-        (about.server, about.tolerance, about.hosts.len()) == (server, tolerance, replicas)
+        (about.tolerance, Some(&about.hosts.len())) == (tolerance, targets.get(&about.server))
             && about.coming.is_empty()
             && view.availability == Availability::Available
             && view.effective_tolerance >= tolerance
@@ -58,7 +68,7 @@ pub fn set_tolerance(cluster: &Contact, wanted: &Tolerance) -> Result<String, Co
     let mut latest = status.clone();
     let has_finished = wait_for(|| {
         latest = status_of(cluster, &access)?;
-        Ok(latest.servers.iter().any(is_done))
+        Ok(latest.servers.iter().filter(is_done).count() == targets.len())
     })?;
     if has_finished {
         return Ok(format!("{title} has {target}"));

@@ -11,11 +11,11 @@ use std::sync::Arc;
 pub struct Affinity {
     /// The argument of `hosts (…)`.
     pub preferred: Vec<HostId>,
-    /// `None` unless the server was created together with others.
+    /// `None` unless the server was created together with others, or is a partition.
     pub array: Option<Array>,
 }
 
-/// The servers of one `server C[n]`. They have consecutive ids.
+/// The servers of one `server C[n]`, or the partitions of a keyed server. They have consecutive ids.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Array {
     pub first: ServerId,
@@ -32,19 +32,22 @@ pub enum Layout {
     Spread,
     /// Any two have the same hosts or none in common.
     Partitioned,
+    /// They are the partitions of a keyed server, and are spread evenly. From cluster version 4.
+    Keyed,
 }
 
 impl Affinity {
     /// Returns the affinity of the servers of `spec`, the first of which has the id `first`.
     pub(super) fn of(spec: &ServerSpec, first: ServerId, version: u16) -> Self {
         let layout = match (spec.disjoint, version) {
+            _ if spec.partitions().is_some() => Layout::Keyed,
             (false, _) => Layout::Together,
             (true, ..PARTITION_VERSION) => Layout::Spread,
             (true, _) => Layout::Partitioned,
         };
         Self {
             preferred: spec.hosts.clone(),
-            array: (spec.count > 1).then_some(Array {
+            array: (spec.count > 1 || layout == Layout::Keyed).then_some(Array {
                 first,
                 count: spec.count,
                 layout,
@@ -94,4 +97,5 @@ wire_enum!(Layout, 1, "layout of an array" {
     0 => Together,
     1 => Spread,
     2 => Partitioned,
+    3 => Keyed,
 });

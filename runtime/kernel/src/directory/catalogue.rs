@@ -238,7 +238,7 @@ impl Catalogue {
         let mut inverse = Change::default();
         for id in &change.end {
             if let Some(entry) = self.entries.remove(id) {
-                if let Some(name) = &entry.name {
+                if let Some(name) = entry.listed_name() {
                     self.names.remove(&(entry.class.clone(), name.clone()));
                 }
                 self.index.remove(&entry);
@@ -247,7 +247,7 @@ impl Catalogue {
         }
         for entry in &change.begin {
             self.next = self.next.max(entry.id.0 + 1);
-            if let Some(name) = &entry.name {
+            if let Some(name) = entry.listed_name() {
                 self.names
                     .insert((entry.class.clone(), name.clone()), entry.id);
             }
@@ -299,7 +299,7 @@ impl Catalogue {
                 *id == entry.id && id.0 < self.next,
                 "{id} has been allocated"
             );
-            if let Some(name) = &entry.name {
+            if let Some(name) = entry.listed_name() {
                 assert_eq!(
                     self.named(&entry.class, name),
                     Some(*id),
@@ -457,7 +457,10 @@ impl Wire for Catalogue {
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
         let next = from.u64()?;
         let begin: Vec<Arc<Entry>> = from.value()?;
-        let named = begin.iter().filter(|entry| entry.name.is_some()).count();
+        let named = begin
+            .iter()
+            .filter(|entry| entry.listed_name().is_some())
+            .count();
         let count = begin.len();
         let mut catalogue = Self::default();
         catalogue.apply(&Change {

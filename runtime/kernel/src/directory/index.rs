@@ -12,6 +12,8 @@ pub(crate) struct Index {
     /// The servers of each session that owns any.
     pub owned: SortedMap<u128, BTreeSet<ServerId>>,
     pub blob_stores: BTreeSet<ServerId>,
+    /// The first partition of each keyed server.
+    pub keyed: BTreeSet<ServerId>,
     /// The servers that have a pending move.
     pub moving: BTreeSet<ServerId>,
 }
@@ -25,6 +27,8 @@ impl Index {
             self.owned.entry(owner).or_default().insert(entry.id);
         }
         self.blob_stores.extend(entry.layout().map(|_| entry.id));
+        let first = entry.partitions().map(|it| it.first());
+        self.keyed.extend(first.filter(|it| *it == entry.id));
     }
 
     pub(super) fn remove(&mut self, entry: &Entry) {
@@ -40,5 +44,6 @@ impl Index {
             self.owned.remove(&owner);
         }
         self.blob_stores.remove(&entry.id);
+        self.keyed.remove(&entry.id);
     }
 }

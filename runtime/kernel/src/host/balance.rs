@@ -7,9 +7,11 @@
 //! - The servers of an array follow the first, which moves only if moving all reduces the difference.
 //! - Those of a `disjoint` array move as [`partition`] says, even from a preferred host. If the array
 //!   is from an earlier release, they move only to a host that has fewer of them.
+//! - The partitions of a keyed server are [evened out](keyed) first, and then move in the same way.
 //!
 //! A server without an affinity is from an earlier release, and stays where it is.
 
+mod keyed;
 mod partition;
 #[cfg(test)]
 mod tests;
@@ -21,6 +23,7 @@ use crate::replication::ClusterView;
 use cmsl_base::identity::{HostId, ServerId};
 use cmsl_base::sorted::{Sort, SortedMap};
 use cmsl_client::call::directory::DirectoryCall;
+pub(crate) use keyed::partition_leaders;
 use partition::Partition;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -42,7 +45,8 @@ pub(crate) fn next_moves(cluster: &ClusterView<'_>) -> Vec<DirectoryCall> {
     }
     // The loads are misleading while an array is split between its old and its new hosts.
     let is_split = planner.restore_affinities();
-    if !planner.restore_partitions() && !is_split {
+    let is_split = planner.restore_partitions() | is_split;
+    if !planner.even_out_partitions() && !is_split {
         planner.even_out();
     }
     planner.calls
@@ -187,7 +191,7 @@ impl<'a> Planner<'a> {
                 let first = self.cluster.catalogue.elements(array).next();
                 first.is_some_and(|first| first.id == entry.id) && count_on(from) < difference
             }
-            Layout::Spread => count_on(to) < count_on(from),
+            Layout::Spread | Layout::Keyed => count_on(to) < count_on(from),
             Layout::Partitioned => {
                 let partition = self.partitions.get(&array.first);
                 partition.is_some_and(|it| it.may_take(entry, to, difference))

@@ -4,12 +4,16 @@
 //! another host of one of its servers hands that server over. The directory's leader moves the
 //! replicas, as [`crate::host::balance`] plans it.
 //!
+//! The partitions of a keyed server instead go to the hosts that [`partition_leaders`] names, so that each
+//! keyed server is even by itself.
+//!
 //! A server that is between two leaders counts for no host. Handovers therefore go in rounds, and each
 //! waits for the result of the last. On slow hosts, the leaders would otherwise move back and forth.
 
 use super::Host;
 use crate::effect::Effect;
 use crate::fatal::Fatal;
+use crate::host::balance::partition_leaders;
 use crate::host::failure_detector::ProgramMajority;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{HostId, ServerId};
@@ -120,7 +124,10 @@ impl Host {
         if !is_due || !self.may_balance(now) || !self.replicas.schedule().is_calm() {
             return Ok(());
         }
-        let handovers = self.next_handovers();
+        let mut handovers = self.partition_handovers();
+        if handovers.is_empty() {
+            handovers = self.next_handovers();
+        }
         if handovers.is_empty() {
             self.balancing.next_round = now + FRUITLESS_ROUND;
             return Ok(());
@@ -156,6 +163,19 @@ impl Host {
         }
     }
 
+    fn partition_handovers(&self) -> Vec<(ServerId, ReplicaId)> {
+        let leaders = partition_leaders(&self.shared().committed);
+        let handovers = leaders.iter().filter_map(|(server, leader)| {
+            let is_misplaced = *leader != self.options.me && self.balancing.led.contains(server);
+            let (replica, to) = (
+                self.replicas.get(server).filter(|_| is_misplaced)?,
+                ReplicaId(leader.0),
+            );
+            replica.successors().contains(&to).then_some((*server, to))
+        });
+        handovers.take(HANDOVERS_MAX).collect()
+    }
+
     fn next_handovers(&self) -> Vec<(ServerId, ReplicaId)> {
         let Balancing { led, last, .. } = &self.balancing;
         let (mut own, mut others) = (self.balancing.leads(), self.balancing.others.clone());
@@ -166,7 +186,8 @@ impl Host {
         let later = led.iter().filter(|it| Some(**it) > *last);
         let servers = later.chain(led.iter().take_while(|it| Some(**it) <= *last));
         let mut handovers = Vec::new();
-        for replica in servers.filter_map(|it| self.replicas.get(it)) {
+        let replicas = servers.filter_map(|it| self.replicas.get(it));
+        for replica in replicas.filter(|it| it.entry.partitions().is_none()) {
             if handovers.len() == surplus.clamp(1, HANDOVERS_MAX)
                 || others.values().all(|leads| own.saturating_sub(*leads) <= 1)
             {

@@ -14,7 +14,7 @@ use crate::monitoring::metrics::Metrics;
 use crate::replica::{AbandonTarget, ClientId, ReadCounts, Replica, SignedRequest, TurnCounts};
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{PublicKey, Replication, ServerId};
-use cmsl_base::sorted::Sort;
+use cmsl_base::sorted::{Sort, SortedMap};
 use cmsl_base::wire::Wire;
 use cmsl_client::call::Call;
 use cmsl_client::call::queued::{AWAIT, ORPHAN, WITHDRAW};
@@ -403,12 +403,14 @@ impl Host {
             .replicas
             .values()
             .map(|it| (it.entry.id, it.health(clock)));
-        let mut all = Vec::from_iter(all.filter(|(_, health)| *health != Health::default()));
-        let mut lost = Health::default();
-        lost.is_state_lost = true;
-        all.extend(self.lost_servers().into_iter().map(|it| (it, lost.clone())));
-        all.order_by_key(|(server, _)| *server);
-        all
+        let mut all = SortedMap::from_iter(all.filter(|(_, health)| *health != Health::default()));
+        for server in self.lost_servers() {
+            all.entry(server).or_default().is_state_lost = true;
+        }
+        for entry in self.shared().committed.keyed_servers().flatten() {
+            all.entry(entry.id).or_default().partition = entry.partition_status();
+        }
+        all.into_iter().collect()
     }
 
     fn write_times(&self) -> WriteTimes {

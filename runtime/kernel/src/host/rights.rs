@@ -7,6 +7,7 @@ use cmsl_base::identity::{Caller, ServerId, generation_of, is_of_reader};
 use cmsl_base::wire::Wire;
 use cmsl_client::blob::{COMMAND, Command};
 use cmsl_client::call::directory::DirectoryCall;
+use cmsl_client::call::keyed::{HAS_KEY, LIST_KEYS};
 use cmsl_client::call::queued::DROP_TIMERS;
 use cmsl_client::call::{
     Call, REFRESH, RESET_CLOCK, ROLL_BACK, SET_REQUEST_IDS, SETTLE, is_read_only,
@@ -117,7 +118,7 @@ impl Host {
             let method = call.method();
             // With an argument, `SETTLE` would be a cancellation.
             call.body == SETTLE.to_le_bytes()
-                || method == REFRESH
+                || [REFRESH, HAS_KEY, LIST_KEYS].contains(&method)
                 || (is_read_only(method) && is_known(method))
         })
     }

@@ -99,7 +99,7 @@ type Gauge = (
     fn(&ListedReplica) -> Option<u64>,
 );
 
-const GAUGES: [Gauge; 20] = [
+const GAUGES: [Gauge; 21] = [
     (
         "cmsl_commands_total",
         "counter",
@@ -156,6 +156,12 @@ const GAUGES: [Gauge; 20] = [
         "gauge",
         "Calls that wait for their `when` condition.",
         |listed| Some(listed.replica.waiting_calls),
+    ),
+    (
+        "cmsl_keys",
+        "gauge",
+        "Keys in this partition of a keyed server.",
+        |listed| listed.health.partition.map(|_| listed.health.keys),
     ),
     ("cmsl_timers", "gauge", "Timers that are set.", |listed| {
         Some(listed.replica.timers)

@@ -41,6 +41,8 @@ pub(super) struct Attendant {
     held: SortedMap<(ClientId, RequestId), u64>,
     callers: SortedMap<u64, Callers>,
     pub ticks: ticks::Ticks,
+    /// The number of keys, if the server is a partition.
+    pub keys: u64,
     next_sweep: Option<Time>,
 }
 
@@ -129,6 +131,7 @@ impl Replica {
             cx,
         );
         self.note_replies(service.reply_usage(), cx);
+        self.attendant.keys = service.key_count();
     }
 
     /// Follows the commits that are queued behind a running method. That method may be waiting for a

@@ -107,6 +107,7 @@ impl Replica {
         let mut health = Health::default();
         health.deadlocks = self.alarms.deadlocks;
         health.is_promoted = self.entry.protocol.is_promoted();
+        (health.partition, health.keys) = (self.entry.partition_status(), self.attendant.keys);
         health.woken_call = self.watched.activity.woken_call();
         health.is_state_lost = !self.entry.durable && self.machine.status().is_state_lost;
         if self.executions.interrupts.running_ticket().is_some() {

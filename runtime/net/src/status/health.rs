@@ -1,6 +1,6 @@
 //! The problems of a server that its quorum does not show: blocked methods, failing timers and lost state.
 
-use super::{Availability, ClusterStatus, Running, ServerView};
+use super::{Availability, ClusterStatus, Partition, Running, ServerView};
 use cmsl_base::identity::{HostId, ServerId};
 use cmsl_base::wire_struct;
 use std::time::Duration;
@@ -12,7 +12,7 @@ const CYCLE_AFTER: Duration = Duration::from_secs(2);
 /// The end of the description of a blockage whose calls form a cycle.
 pub(super) const CYCLE: &str = ": a cycle";
 
-/// The failures that one replica knows of.
+/// The failures that one replica knows of, and the facts that only some servers have.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Health {
@@ -38,9 +38,13 @@ pub struct Health {
     pub may_have_finished: bool,
     /// Whether a Byzantine cluster runs the server under `protocol bft`, although it has a weaker model.
     pub is_promoted: bool,
+    /// Set if the server is a partition of a keyed server. A host without a replica reports this too.
+    pub partition: Option<Partition>,
+    /// The number of keys in that partition.
+    pub keys: u64,
 }
 
-wire_struct!(Health, 10, { timer_failures as Varint, suspended_timers as Varint, timer_problems, deadlocks as Varint, woken_call, is_state_lost, called, is_cancelling, uncancellable_callers, may_have_finished, is_promoted });
+wire_struct!(Health, 10, { timer_failures as Varint, suspended_timers as Varint, timer_problems, deadlocks as Varint, woken_call, is_state_lost, called, is_cancelling, uncancellable_callers, may_have_finished, is_promoted, partition, keys as Varint });
 
 impl ClusterStatus {
     /// Whether this is a plain server in a Byzantine cluster. It runs on one host, which is trusted with it.

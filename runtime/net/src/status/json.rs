@@ -94,6 +94,13 @@ impl ClusterStatus {
             let findings = findings.filter(|(_, it)| it.is_repaired == is_repaired);
             Json::array(findings.map(|(id, _)| self.host_name(*id)))
         };
+        let partition = |it: super::Partition| {
+            Json::object([
+                ("first", it.first.0.into()),
+                ("count", it.count.into()),
+                ("keys", self.key_count(server).into()),
+            ])
+        };
         let replicas = server.replicas.iter();
         let replicas =
             replicas.map(|(host, replica)| self.replica_json(*host, replica, server.issued));
@@ -132,6 +139,7 @@ impl ClusterStatus {
             ("blocked", self.blockage(server).into()),
             ("timer_problems", Json::array(self.timer_problems(server))),
             ("state_lost", self.is_state_lost(server).into()),
+            ("partition", self.partition(server).map(partition).into()),
         ])
     }
 

@@ -1,5 +1,7 @@
 //! Renders the status of a cluster as text.
 
+mod keyed;
+
 use super::health::CYCLE;
 use super::{
     Availability, ClusterStatus, HostView, ReplicaStatus, Running, ServerView, hex, size_text,
@@ -86,7 +88,13 @@ fn render(status: &ClusterStatus) -> String {
     text.extend(pending_upgrade(status));
     text.push_str("servers\n");
     for view in &status.servers {
-        render_server(status, view, width, &mut text);
+        match status.partition(view) {
+            None => render_server(status, view, width, &mut text),
+            Some(it) if it.first == view.about.server => {
+                keyed::render(status, &status.with_all_partitions(view), width, &mut text);
+            }
+            Some(_) => {}
+        }
     }
     text
 }

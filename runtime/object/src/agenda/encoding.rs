@@ -1,7 +1,7 @@
 //! The encoding of an agenda in a snapshot, and of its changes in a delta. Both follow the replies to
 //! request ids, and precede the objects.
 
-use super::{Agenda, Change, Entry, Notes, TimerState};
+use super::{Agenda, Change, Entry, Notes, Queue, TimerState};
 use crate::Damaged;
 use crate::heap::DEFINED;
 use cmsl_base::wire::{Reader, Wire, WireError, Writer};
@@ -66,7 +66,7 @@ impl Wire for Change {
                 to.u8(3);
                 outcome.write(to);
             }
-            Self::Backlog(has_backlog) => to.u8(4 + u8::from(*has_backlog)),
+            Self::Backlog(Queue(None), has_backlog) => to.u8(4 + u8::from(*has_backlog)),
             Self::Tick => to.u8(6),
             Self::Objects(delta) => {
                 to.u8(7);
@@ -77,6 +77,12 @@ impl Wire for Change {
             Self::ResumeSuspended => to.u8(12),
             Self::DropSuspended => to.u8(13),
             Self::Rewind(now) => tagged!(to, 14, now),
+            Self::Backlog(Queue(Some(hash)), has_backlog) => tagged!(to, 15, hash, has_backlog),
+            Self::DeleteKey(deletion) => {
+                to.u8(16);
+                deletion.write(to);
+                to.str(&deletion.name);
+            }
         }
     }
 
@@ -94,7 +100,7 @@ impl Wire for Change {
             1 => Self::Cancel(from.varint()?),
             2 => Self::Queue(Arc::new(Entry::read(from)?)),
             3 => Self::Finish(Arc::new(Entry::read(from)?)),
-            tag @ (4 | 5) => Self::Backlog(tag == 5),
+            tag @ (4 | 5) => Self::Backlog(Queue::ORDINARY, tag == 5),
             6 => Self::Tick,
             7 => Self::Objects(from.bytes()?.to_vec()),
             9 => {
@@ -107,6 +113,12 @@ impl Wire for Change {
             12 => Self::ResumeSuspended,
             13 => Self::DropSuspended,
             14 => Self::Rewind(from.value()?),
+            15 => Self::Backlog(Queue(Some(from.value()?)), from.value()?),
+            16 => {
+                let mut deletion = Entry::read(from)?;
+                deletion.name = from.str()?.into();
+                Self::DeleteKey(Arc::new(deletion))
+            }
             _ => return Err(WireError::BadValue("an unknown change of an agenda")),
         })
     }
@@ -146,7 +158,9 @@ impl Agenda {
         let notes =
             (*self.notes != Notes::default()).then(|| Change::Notes(Arc::clone(&self.notes)));
         let entries = self.timers.len() + self.waiting.len() + self.outcomes_by_age.len();
-        to.length(entries + usize::from(notes.is_some()));
+        to.length(entries + self.key_backlogs.len() + usize::from(notes.is_some()));
+        let backlogs = self.key_backlogs.keys();
+        let backlogs = backlogs.map(|(hash, _)| Change::Backlog(Queue(Some(*hash)), true));
         let timers = self.timers.values().cloned().map(Change::Set);
         let waiting = self.waiting.values().cloned().map(Change::Queue);
         let outcomes = self.outcomes_by_age.values().cloned().map(Change::Finish);
@@ -154,6 +168,7 @@ impl Agenda {
             .chain(waiting)
             .chain(outcomes)
             .chain(notes)
+            .chain(backlogs)
             .for_each(|change| change.write(to));
     }
 

@@ -82,17 +82,15 @@ pub fn every<C>(
 /// # Errors
 /// Never fails. A local object has no timers to cancel.
 pub fn cancel<C>(this: &Ref<C>, timer: Timer, cx: &mut Context) -> Outcome<()> {
-    if timer != Timer::default() && is_root(this.first(), cx) {
+    if timer != Timer::default() && is_own(this.first(), cx) {
         limits::make(CHANGE_BYTES);
         cx.timers.changes.push(Change::Cancel(timer.0));
     }
     Ok(())
 }
 
-fn is_root(this: Item, cx: &Context) -> bool {
-    cx.heap()
-        .root()
-        .is_some_and(|root| this == Item::Local(root))
+fn is_own(this: Item, cx: &Context) -> bool {
+    cx.heap().own().is_some_and(|own| this == Item::Local(own))
 }
 
 #[track_caller]
@@ -102,7 +100,7 @@ fn encode(
     arguments: &impl Arguments,
     cx: &Context,
 ) -> Outcome<Vec<u8>> {
-    if !is_root(this, cx) {
+    if !is_own(this, cx) {
         let why = "only a server has timers, and this object was created with `new`";
         return Err(Raised::predefined(Predefined::PreconditionFailed, why));
     }
@@ -110,15 +108,15 @@ fn encode(
         .heap()
         .served()
         .and_then(|(_, server)| cx.heap().class_at(server.class));
-    let number = method(signature);
+    let (number, key) = (method(signature), cx.heap().key());
     let mut call = [
         &number.to_le_bytes()[..],
-        &encode_call(class, number, arguments, cx)?.0,
+        &encode_call(class, number, key, arguments, cx)?.0,
     ]
     .concat();
     let target = class.and_then(|class| targets::with_number(class, number));
     if let Some(target) = target.filter(|_| cx.has_current_agenda) {
-        parameters::replace_names(&mut call, target.parameters);
+        parameters::replace_trailer(&mut call, target.parameters, key.map(|key| &**key));
     }
     Ok(call)
 }

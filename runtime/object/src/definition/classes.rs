@@ -8,6 +8,7 @@
 use super::{Definition, text_of};
 use crate::class::{Class as _, ClassInfo};
 use crate::exception::PREDEFINED;
+use crate::heap::{PARTITION_NUMBER, Partition};
 use crate::unknown::{self, OutcomeUnknown};
 use cmsl_base::schema::with_class_names;
 use std::any::TypeId;
@@ -20,6 +21,7 @@ pub(crate) struct Classes {
     numbers: BTreeMap<&'static str, u32>,
     definitions: Vec<OnceLock<Arc<Definition>>>,
     unknown: OnceLock<Arc<Definition>>,
+    partition: OnceLock<Arc<Definition>>,
 }
 
 impl Classes {
@@ -28,7 +30,11 @@ impl Classes {
         let all = PREDEFINED.iter().chain(own);
         let definitions = all.clone().map(|_| OnceLock::new()).collect();
         // A program's own class comes later, so it overrides a predefined class of the same name.
-        let numbers = std::iter::once((OutcomeUnknown::INFO.name, unknown::NUMBER));
+        let numbers = [
+            (OutcomeUnknown::INFO.name, unknown::NUMBER),
+            (Partition::INFO.name, PARTITION_NUMBER),
+        ]
+        .into_iter();
         let names = |(info, number): (&ClassInfo, u32)| info.names().map(move |it| (it, number));
         let numbers = numbers.chain(all.zip(0..).flat_map(names));
         Arc::new(Self {
@@ -36,12 +42,15 @@ impl Classes {
             numbers: numbers.collect(),
             definitions,
             unknown: OnceLock::new(),
+            partition: OnceLock::new(),
         })
     }
 
     pub fn at(&self, number: u32) -> Option<&'static ClassInfo> {
-        if number == unknown::NUMBER {
-            return Some(&OutcomeUnknown::INFO);
+        match number {
+            unknown::NUMBER => return Some(&OutcomeUnknown::INFO),
+            PARTITION_NUMBER => return Some(&Partition::INFO),
+            _ => {}
         }
         let number = usize::try_from(number).ok()?;
         let own = || self.own.get(number - PREDEFINED.len());
@@ -78,6 +87,7 @@ impl Classes {
     pub fn definition(&self, number: u32) -> Option<Arc<Definition>> {
         let place = match number {
             unknown::NUMBER => &self.unknown,
+            PARTITION_NUMBER => &self.partition,
             _ => self.definitions.get(usize::try_from(number).ok()?)?,
         };
         let class = self.at(number)?;

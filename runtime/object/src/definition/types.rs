@@ -48,7 +48,7 @@ fn zero(ty: &Type, to: &mut Writer) {
             _ => 8,
         },
         Type::Nothing => 0,
-        Type::Reference(_) | Type::Enumeration(_) | Type::Collection(..) => 1,
+        Type::Reference(_) | Type::Keyed(_) | Type::Enumeration(_) | Type::Collection(..) => 1,
     };
     to.raw([0; 8].get(..bytes).unwrap_or_default());
 }
@@ -93,7 +93,9 @@ pub(crate) fn convert(
             }
             Ok(())
         }
-        (Type::Reference(_), Type::Reference(_)) => from.copy_reference(to),
+        (Type::Reference(_), Type::Reference(_)) | (Type::Keyed(_), Type::Keyed(_)) => {
+            from.copy_reference(to)
+        }
         _ => Ok(()),
     }
 }
@@ -208,7 +210,7 @@ pub(crate) fn skip_value(ty: &Type, is_edit: bool, from: &mut Decoder<'_>) -> Re
     let skip: Copier = |ty, _, from, _| skip_value(ty, false, from);
     match ty {
         _ if is_edit => copy_edit((ty, ty), skip, from, &mut Writer::new()),
-        Type::Reference(_) => from.skip_reference(),
+        Type::Reference(_) | Type::Keyed(_) => from.skip_reference(),
         Type::Collection(_, of) => {
             for _ in 0..read_count(of, from)? {
                 of.iter().try_for_each(|of| skip_value(of, false, from))?;

@@ -14,7 +14,7 @@
 //! its table, because all classes of a hierarchy share one. An object that so far only skipped
 //! references have mentioned is *unplaced*.
 
-use super::OMITTED_MAX;
+use super::{OMITTED_MAX, tag};
 use crate::Damaged;
 use crate::class::{Attribute, Class, Object};
 use crate::definition::{
@@ -22,11 +22,13 @@ use crate::definition::{
 };
 use crate::heap::Heap;
 use crate::reference::{Handle, Item, Ref, Server, Target};
+use crate::remote::keyed::KeyedServer;
 use crate::surplus::UnknownObject;
-use crate::value::Value;
+use crate::value::{Text, Value};
 use cmsl_base::identity::ServerId;
 use cmsl_base::schema::Type;
-use cmsl_base::wire::{Reader, WireError, Writer};
+use cmsl_base::wire::{Reader, Wire, WireError, Writer};
+use cmsl_client::call::keyed::{Partitions, check_key};
 use std::any::TypeId;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -35,6 +37,10 @@ impl From<WireError> for Damaged {
     fn from(error: WireError) -> Damaged {
         Damaged::new(error.to_string())
     }
+}
+
+fn unknown_kind() -> Damaged {
+    Damaged::new("a reference of an unknown kind")
 }
 
 /// Decodes values, and creates the objects that they refer to in a heap.
@@ -134,7 +140,11 @@ impl<'h> Decoder<'h> {
             .map(|reference| Ref::of(reference.target))
     }
 
-    fn checked_reference(&mut self, class: TypeId, table: u16) -> Result<Ref<()>, Damaged> {
+    pub(crate) fn checked_reference(
+        &mut self,
+        class: TypeId,
+        table: u16,
+    ) -> Result<Ref<()>, Damaged> {
         let reference = self.reference(table)?;
         for item in reference.items() {
             match item {
@@ -143,17 +153,36 @@ impl<'h> Decoder<'h> {
                     Some(object) => self.check_class(object, class)?,
                     None => self.expected.push((handle, class)),
                 },
-                Item::Server(server) => {
-                    if let Some(info) = self.heap.class_at(server.class) {
-                        // Release 0.2.0 created no temporary object here. A call that is replayed
-                        // from its log must use the same amount of its memory limit, so do not
-                        // count this object.
-                        crate::limits::unmetered(|| self.check_class(&*(info.blank)(), class))?;
-                    }
+                Item::Server(server) | Item::Key(server) => {
+                    self.check_server(server.class, class)?
                 }
             }
         }
         Ok(reference)
+    }
+
+    /// Decodes a reference to a keyed server whose class is `class` or derives from it.
+    pub(crate) fn keyed(&mut self, class: TypeId) -> Result<Option<KeyedServer>, Damaged> {
+        match self.reader.u8()? {
+            tag::NULL => Ok(None),
+            tag::KEYED => {
+                let server = KeyedServer {
+                    partitions: self.reader.value()?,
+                    class: self.server_class()?,
+                };
+                self.check_server(server.class, class)?;
+                Ok(Some(server))
+            }
+            _ => Err(unknown_kind()),
+        }
+    }
+
+    fn check_server(&self, number: u32, class: TypeId) -> Result<(), Damaged> {
+        // Release 0.2.0 created no temporary object here. A call that is replayed from its log must use
+        // the same amount of its memory limit, so do not count this object.
+        self.heap.class_at(number).map_or(Ok(()), |info| {
+            crate::limits::unmetered(|| self.check_class(&*(info.blank)(), class))
+        })
     }
 
     fn check_class(&self, object: &dyn Object, class: TypeId) -> Result<(), Damaged> {
@@ -173,23 +202,23 @@ impl<'h> Decoder<'h> {
     /// Decodes a reference to objects in this table, without checking their classes.
     fn reference(&mut self, table: u16) -> Result<Ref<()>, Damaged> {
         let tag = self.reader.u8()?;
-        if tag != 3 {
-            return self.item(tag, Some(table)).map(Ref::to);
+        if tag != tag::GROUP {
+            return self.element(tag, Some(table));
         }
         let count = self.reader.count(1)?;
-        let mut items = Vec::new();
+        let mut elements = Vec::new();
         for _ in 0..count {
             let tag = self.reader.u8()?;
-            items.push(self.item(tag, Some(table))?);
+            elements.push(self.element(tag, Some(table))?.target);
         }
-        Ok(Ref::of(Target::many(items)))
+        Ok(Ref::of(Target::many(elements)))
     }
 
     /// Decodes the reference to the root object of a state, and returns its id.
     pub(crate) fn root(&mut self) -> Result<Option<u64>, Damaged> {
         match self.reader.u8()? {
-            0 => Ok(None),
-            1 => {
+            tag::NULL => Ok(None),
+            tag::OBJECT => {
                 let id = self.reader.varint()?;
                 self.resolve_id(id, None).map(|_| Some(id))
             }
@@ -201,16 +230,19 @@ impl<'h> Decoder<'h> {
     /// servers of unknown classes.
     pub(crate) fn skip_reference(&mut self) -> Result<(), Damaged> {
         let (count, mut tag) = match self.reader.u8()? {
-            3 => (self.reader.count(1)?, None),
+            tag::GROUP => (self.reader.count(1)?, None),
             tag => (1, Some(tag)),
         };
         for _ in 0..count {
             match tag.take().map_or_else(|| self.reader.u8(), Ok)? {
-                2 if self.is_defined && self.skips() => {
-                    self.reader.u64()?;
-                    self.definition()?;
+                tag @ (tag::SERVER | tag::KEY | tag::KEYED) => {
+                    self.copy_address(tag, &mut Writer::new())?;
+                    match self.is_defined && self.skips() {
+                        true => _ = self.definition()?,
+                        false => _ = self.server_class()?,
+                    }
                 }
-                tag => _ = self.item(tag, None)?,
+                tag => _ = self.element(tag, None)?,
             }
         }
         Ok(())
@@ -222,36 +254,47 @@ impl<'h> Decoder<'h> {
     }
 
     /// Decodes one target of a reference. Without a table, an unplaced object stays so, and yields null.
-    fn item(&mut self, tag: u8, table: Option<u16>) -> Result<Item, Damaged> {
+    fn element(&mut self, tag: u8, table: Option<u16>) -> Result<Ref<()>, Damaged> {
         match tag {
-            0 => Ok(Item::Null),
-            1 => {
+            tag::NULL => Ok(Ref::null()),
+            tag::OBJECT => {
                 let name = self.reader.varint()?;
                 let handle = match self.copies {
                     Some(_) => self.resolve_copy(name, table)?,
                     None => self.resolve_id(name, table)?,
                 };
-                Ok(handle.map_or(Item::Null, Item::Local))
+                Ok(handle.map_or_else(Ref::null, Ref::local))
             }
-            2 => {
+            tag::SERVER | tag::KEY => {
                 let id = ServerId(self.reader.u64()?);
-                let class = match self.definition()? {
-                    Some(definition) => definition.number()?,
-                    None => u32::try_from(self.reader.varint()?).unwrap_or(u32::MAX),
-                };
-                if self.heap.class_at(class).is_none() {
-                    return Err(Damaged::new("a server of an unknown class"));
-                }
+                let key = (tag == tag::KEY).then(|| self.key()).transpose()?;
+                let class = self.server_class()?;
                 // A state must keep the form that its writer has, whether or not a method has run here.
+                let copy = self.copies.as_ref();
                 Ok(
-                    match self.copies.as_ref().and_then(|_| self.heap.served()) {
-                        Some((root, own)) if own.id == id => Item::Local(root),
-                        Some(_) | None => Item::Server(Server { id, class }),
+                    match (copy.and_then(|_| self.heap.own_object(id, key)), key) {
+                        (Some(own), _) => Ref::local(own),
+                        (None, Some(key)) => Ref::key(Server { id, class }, Text::from(key)),
+                        (None, None) => Ref::running(Server { id, class }),
                     },
                 )
             }
-            _ => Err(Damaged::new("a reference of an unknown kind")),
+            _ => Err(unknown_kind()),
         }
+    }
+
+    fn key(&mut self) -> Result<&'h str, Damaged> {
+        let key = self.reader.str()?;
+        check_key(key).map(|()| key).map_err(Damaged::new)
+    }
+
+    fn server_class(&mut self) -> Result<u32, Damaged> {
+        let class = match self.definition()? {
+            Some(definition) => definition.number()?,
+            None => u32::try_from(self.reader.varint()?).unwrap_or(u32::MAX),
+        };
+        let known = self.heap.class_at(class).map(|_| class);
+        known.ok_or_else(|| Damaged::new("a server of an unknown class"))
     }
 
     fn resolve_id(&mut self, id: u64, table: Option<u16>) -> Result<Option<Handle>, Damaged> {
@@ -443,7 +486,7 @@ impl<'h> Decoder<'h> {
     /// Copies an encoded reference to `to` without resolving it.
     pub(crate) fn copy_reference(&mut self, to: &mut Writer) -> Result<(), Damaged> {
         let tag = self.reader.u8()?;
-        if tag != 3 {
+        if tag != tag::GROUP {
             return self.copy_item(tag, to);
         }
         let count = self.reader.count(1)?;
@@ -459,10 +502,10 @@ impl<'h> Decoder<'h> {
     fn copy_item(&mut self, tag: u8, to: &mut Writer) -> Result<(), Damaged> {
         to.u8(tag);
         match tag {
-            0 => {}
-            1 => to.varint(self.reader.varint()?),
-            2 => {
-                to.u64(self.reader.u64()?);
+            tag::NULL => {}
+            tag::OBJECT => to.varint(self.reader.varint()?),
+            tag::SERVER | tag::KEY | tag::KEYED => {
+                self.copy_address(tag, to)?;
                 let place = self.reader.varint()?;
                 if place > 0 {
                     to.varint(place);
@@ -472,7 +515,19 @@ impl<'h> Decoder<'h> {
                     to.length(place);
                 }
             }
-            _ => return Err(Damaged::new("a reference of an unknown kind")),
+            _ => return Err(unknown_kind()),
+        }
+        Ok(())
+    }
+
+    /// Copies the part of a reference to a server that lies between its tag and its class.
+    fn copy_address(&mut self, tag: u8, to: &mut Writer) -> Result<(), Damaged> {
+        match tag {
+            tag::KEYED => Partitions::read(&mut self.reader)?.write(to),
+            _ => to.u64(self.reader.u64()?),
+        }
+        if tag == tag::KEY {
+            to.str(self.key()?);
         }
         Ok(())
     }

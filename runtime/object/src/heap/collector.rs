@@ -218,7 +218,7 @@ impl Heap {
             for root in roots {
                 trace_value(*root, &mut |handle| marker.visit(handle));
             }
-            for handle in self.root.into_iter().chain(self.globals) {
+            for handle in [self.root, self.own(), self.globals].into_iter().flatten() {
                 marker.visit(handle);
             }
             for handle in self.allocator.young.iter().take(older) {

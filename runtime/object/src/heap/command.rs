@@ -227,6 +227,7 @@ impl Heap {
         }
         self.logs_writes = writes == Writes::Logged;
         self.collections.restart();
+        (self.selected, self.expected_root) = (None, None);
         self.recording = Some(Recording {
             undo,
             edits,

@@ -9,7 +9,7 @@ use crate::Execution;
 use crate::context::Context;
 use crate::describe::{DescribedObject, abridged, changes};
 use crate::exception::Raised;
-use crate::value::Value;
+use crate::value::{Text, Value};
 use cmsl_base::identity::ServerId;
 use cmsl_base::wire::{Wire, checksum};
 use cmsl_client::call::is_read_only;
@@ -69,7 +69,7 @@ pub fn returned<T: Value>(value: &T, cx: &Context) {
 pub fn raised(raised: &Raised, cx: &Context) {
     if world::observer().is_some() {
         let ending = Ending::Raised(failure_of(raised, cx));
-        ENDING.set(Some((ending, Some(cx.heap().describe_state()))));
+        ENDING.set(Some((ending, Some(cx.heap().describe_own()))));
     }
 }
 
@@ -82,6 +82,7 @@ pub struct Executions(VecDeque<Option<ExecutionId>>);
 pub(crate) struct Running {
     call: CallId,
     server: ServerId,
+    key: Option<Text>,
     /// The state before a method that can change it.
     before: Option<Vec<DescribedObject>>,
 }
@@ -113,11 +114,13 @@ impl Executions {
         // An execution that was not observed may have left these behind.
         drop((ENDING.take(), take_failed(cx)));
         let method = bytes.first_chunk().copied().map(u64::from_le_bytes);
-        let before =
-            (is_tick || !method.is_some_and(is_read_only)).then(|| cx.heap().describe_state());
+        let key = crate::parameters::key_of(bytes).map(Text::from);
+        let before = (is_tick || !method.is_some_and(is_read_only))
+            .then(|| cx.heap().describe_state(key.as_ref()));
         let running = Running {
             call,
             server,
+            key,
             before,
         };
         (bytes, Some(running))
@@ -150,7 +153,8 @@ impl Executions {
         self.0.push_back(running.before.is_some().then_some(id));
         let (ending, rolled_back) = ENDING.take().unwrap_or((Ending::Returned(None), None));
         let (changes, state) = running.before.map_or_else(Default::default, |before| {
-            let after = rolled_back.unwrap_or_else(|| cx.heap().describe_state());
+            let after =
+                rolled_back.unwrap_or_else(|| cx.heap().describe_state(running.key.as_ref()));
             let root = after.first().filter(|_| has_written);
             let state = root.map(|root| abridged(root.to_string()));
             (changes(&before, &after), state)

@@ -9,7 +9,7 @@ use crate::context::Context;
 use crate::exception::{Cause, Outcome, Predefined, Raised};
 use crate::graph::Encoder;
 use crate::heap::{Pending, Retention};
-use crate::reference::{Handle, Ref};
+use crate::reference::{Callee, Handle, Ref};
 use crate::store::AnyStore;
 use crate::tracer::trace_value;
 use crate::value::{Array, List, Value};
@@ -40,11 +40,20 @@ pub fn invoke<C, A: Arguments, T: Value, S: AnyStore + ?Sized>(
         future.complete(&mut future.shared.lock(), outcome, None, S::erased_mut(cx));
         return Ok(future);
     };
-    let cx = S::erased_mut(cx);
+    invoke_server(server, number, &arguments, S::erased_mut(cx))
+}
+
+#[track_caller]
+pub(super) fn invoke_server<T: Value>(
+    server: Callee<'_>,
+    number: u64,
+    arguments: &impl Arguments,
+    cx: &mut Context,
+) -> Outcome<Future<T>> {
     let class = cx.heap().class_at(server.class);
-    let (mut encoded, passed) = encode_call(class, number, &arguments, cx)?;
+    let (mut encoded, passed) = encode_call(class, number, server.key, arguments, cx)?;
     let target = Target::Invoke(server.id);
-    let call = observe::send(target, class, number, &arguments, &mut encoded, cx);
+    let call = observe::send(target, class, number, arguments, &mut encoded, cx);
     let waits = class.is_some_and(|class| class.waiting.contains(&number));
     let ticket = cx.connector()?.with(|client| {
         client.pass(server.id, &passed);

@@ -1,6 +1,7 @@
 //! Creates, finds and deletes servers.
 
-use super::{encode_call, raise_call_error};
+use super::keyed::KeyedServer;
+use super::{Keyed, call, encode_call, raise_call_error};
 use crate::call::{Arguments, decode_reply};
 use crate::class::{Class, ClassInfo};
 use crate::context::Context;
@@ -11,14 +12,17 @@ use crate::{ARGUMENT_BYTES_MAX, Host, arguments_too_large, method_name, observe}
 use cmsl_base::identity::ServerId;
 use cmsl_base::sorted::Sort;
 use cmsl_client::call::directory::{Reads, Replication};
+use cmsl_client::call::keyed::{DELETE_KEY, PARTITIONS_MAX, partition_call};
 use cmsl_client::world::{self, Observation, Target};
-use cmsl_client::{CallError, Client, Model, Passed, ServerSpec};
+use cmsl_client::{CallError, Client, Found, Model, Passed, ServerSpec};
 
 /// The properties of a `server` expression.
 #[derive(Debug, Clone)]
 pub struct ServerOptions {
     /// `server C[size]`
     pub size: Option<i64>,
+    /// `partitions (n)`
+    pub partitions: Option<i64>,
     /// `replicas (n)`
     pub replicas: i64,
     /// `tolerance (t)`
@@ -45,6 +49,7 @@ impl Default for ServerOptions {
     fn default() -> ServerOptions {
         ServerOptions {
             size: None,
+            partitions: None,
             replicas: 1,
             tolerance: 0,
             model: Model::Correct,
@@ -72,7 +77,7 @@ pub fn start_server<T: Class, A: Arguments>(
     cx: &mut Context,
 ) -> Outcome<Ref<T>> {
     let class = Some(&T::INFO);
-    let (mut encoded, passed) = encode_call(class, constructor, &arguments, cx)?;
+    let (mut encoded, passed) = encode_call(class, constructor, None, &arguments, cx)?;
     let call = observe::send(
         Target::Creation,
         class,
@@ -92,10 +97,25 @@ pub fn start_server<T: Class, A: Arguments>(
     created
 }
 
+/// Like [`start_server`], with `partitions (n)`.
+///
+/// # Errors
+/// `resource_exhausted` if there are too few hosts, or `server_failed`.
+#[track_caller]
+pub fn start_keyed<T: Class, A: Arguments>(
+    constructor: u64,
+    arguments: A,
+    options: ServerOptions,
+    cx: &mut Context,
+) -> Outcome<Keyed<T>> {
+    let partitions = start_server(constructor, arguments, options, cx)?;
+    Ok(Keyed::of_partitions(&partitions))
+}
+
 /// The client method that creates the servers.
 pub(crate) type Create = fn(&mut Client, &ServerSpec, &Passed) -> Result<Vec<ServerId>, CallError>;
 
-/// Like `start_server`, with arguments that are already encoded.
+/// Like `start_server`, with arguments that are already encoded. For a keyed server, returns all partitions.
 #[track_caller]
 pub fn start_encoded<T: Class>(
     constructor: u64,
@@ -124,13 +144,18 @@ fn start_class(
         );
         return Err(Raised::resource_exhausted(why));
     }
-    let args = [&constructor.to_le_bytes(), arguments].concat();
+    let mut args = [&constructor.to_le_bytes(), arguments].concat();
+    let mut count = size(options.size)?;
+    if let Some(partitions) = options.partitions {
+        count = partition_count(info, partitions, &options)?;
+        args = partition_call(count, &args);
+    }
     let hosts = options.hosts.iter().flat_map(List::iter);
     let durable_by_model = options.model != Model::Correct;
     let spec = ServerSpec {
         class: info.stored_name().to_owned(),
         args,
-        count: size(options.size)?,
+        count,
         replicas: property("replicas", options.replicas, 1)?,
         tolerance: property("tolerance", options.tolerance, 0)?,
         model: options.model,
@@ -173,6 +198,30 @@ fn start_class(
     }
 }
 
+/// Validates `partitions (n)`. The compiler has checked most of this, except for a Rust program.
+#[track_caller]
+fn partition_count(class: &ClassInfo, count: i64, options: &ServerOptions) -> Outcome<u32> {
+    let Some(count) = u32::try_from(count)
+        .ok()
+        .filter(|it| (1..=PARTITIONS_MAX).contains(it))
+    else {
+        let message =
+            format!("a keyed server can have 1 to {PARTITIONS_MAX} partitions, not {count}");
+        return Err(Raised::predefined(Predefined::ArithmeticError, message));
+    };
+    let why = if options.protocol != Replication::default() || options.model == Model::Byzantine {
+        "that needs protocol executive, in a cluster that is not Byzantine"
+    } else if options.disjoint {
+        "it is `disjoint`, but partitions are always spread over the hosts"
+    } else if class.key_obstacle.is_empty() {
+        return Ok(count);
+    } else {
+        class.key_obstacle
+    };
+    let message = format!("server {} cannot have keys, because {why}", class.name);
+    Err(Raised::predefined(Predefined::PreconditionFailed, message))
+}
+
 /// Validates the size in `server C [size]`.
 #[track_caller]
 fn size(size: Option<i64>) -> Outcome<u32> {
@@ -206,13 +255,38 @@ fn impossible(name: &str, value: i64) -> Raised {
     Raised::predefined(Predefined::ArithmeticError, message)
 }
 
+/// Whether a server is expected to be keyed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Keys {
+    Without,
+    With,
+}
+
 /// `find<C> (name)`
 ///
 /// # Errors
-/// `no_such_element` if no server of the class has this name.
+/// `no_such_element` if no server of the class has this name, or `bad_cast` if it is keyed.
 #[track_caller]
 pub fn find_server<T: Class>(name: &Text, cx: &mut Context) -> Outcome<Ref<T>> {
-    match running_server(name, cx)? {
+    existing_server(name, Keys::Without, cx)
+}
+
+/// `find<keyed<C>> (name)`
+///
+/// # Errors
+/// `no_such_element` if no server of the class has this name, or `bad_cast` if it is not keyed.
+#[track_caller]
+pub fn find_keyed<T: Class>(name: &Text, cx: &mut Context) -> Outcome<Keyed<T>> {
+    Ok(Keyed::of_partitions(&existing_server(
+        name,
+        Keys::With,
+        cx,
+    )?))
+}
+
+#[track_caller]
+fn existing_server<T: Class>(name: &Text, keys: Keys, cx: &mut Context) -> Outcome<Ref<T>> {
+    match running_server(name, keys, cx)? {
         Some(server) => Ok(server),
         None => Err(Raised::no_such_element(format!(
             "no {} is named \"{name}\"",
@@ -221,12 +295,22 @@ pub fn find_server<T: Class>(name: &Text, cx: &mut Context) -> Outcome<Ref<T>> {
     }
 }
 
-/// Like `find_server`, but returns `None` if there is no such server.
+/// Like `find_server`, but returns `None` if there is no such server. For a keyed server, returns all
+/// partitions.
 #[track_caller]
-pub fn running_server<T: Class>(name: &Text, cx: &mut Context) -> Outcome<Option<Ref<T>>> {
+pub fn running_server<T: Class>(
+    name: &Text,
+    keys: Keys,
+    cx: &mut Context,
+) -> Outcome<Option<Ref<T>>> {
     let classes = searched_classes(T::INFO.name, ClassInfo::derives_from::<T>, cx);
-    let found = raise_call_error(cx.connector()?.with(|client| client.find(&classes, name)))?;
-    let Some((class, id)) = found else {
+    Ok(look_up(&classes, name, keys, cx)?.map(|found| found.retyped()))
+}
+
+#[track_caller]
+fn look_up(classes: &[&str], name: &Text, keys: Keys, cx: &Context) -> Outcome<Option<Ref<()>>> {
+    let found = raise_call_error(cx.connector()?.with(|client| client.look_up(classes, name)))?;
+    let Some((class, found)) = found else {
         return Ok(None);
     };
     let Some(class) = classes
@@ -237,10 +321,25 @@ pub fn running_server<T: Class>(name: &Text, cx: &mut Context) -> Outcome<Option
             "the directory answers with another class",
         ));
     };
-    Ok(Some(match cx.heap().served() {
-        Some((root, own)) if own.id == id => Ref::local(root),
-        Some(_) | None => Ref::running(Server { id, class }),
-    }))
+    let shown = cx.heap().class_at(class).map_or("", |it| it.name);
+    let why = match (found, keys) {
+        (Found::Server(id), Keys::Without) => {
+            let own = cx.heap().own_object(id, None).map(Ref::local);
+            return Ok(Some(
+                own.unwrap_or_else(|| Ref::running(Server { id, class })),
+            ));
+        }
+        (Found::Keyed(partitions), Keys::With) => {
+            let server = KeyedServer { partitions, class };
+            return Ok(Some(Keyed::of(Some(server)).partitions()));
+        }
+        (Found::Server(_), Keys::With) => {
+            "was created without `partitions`, so it has no keys".to_owned()
+        }
+        (Found::Keyed(_), Keys::Without) => format!("is keyed, so its type is `keyed<{shown}>`"),
+    };
+    let message = format!("{shown} \"{name}\" {why}");
+    Err(Raised::predefined(Predefined::BadCast, message))
 }
 
 /// Returns the class names that `find<T>` searches, in order.
@@ -273,8 +372,8 @@ fn class_number(name: &str, cx: &Context) -> Outcome<u32> {
     }
 }
 
-/// `delete s`: stops the servers that the reference points to. A reference to the running server's
-/// own root object counts as that server. Other local objects are ignored.
+/// `delete s`: stops the servers that the reference points to, and removes its keys. The running server's
+/// own object counts as that server or its key. Other local objects are ignored.
 ///
 /// # Errors
 /// `null_reference`, `server_failed`.
@@ -288,18 +387,24 @@ fn delete_servers(reference: &Ref<()>, cx: &mut Context) -> Outcome<()> {
     if reference.is_null() {
         return Err(Raised::null());
     }
-    let own = cx.heap().served();
-    let servers: Vec<ServerId> = reference
-        .items()
-        .filter_map(|item| match item {
-            Item::Server(server) => Some(server.id),
-            Item::Local(handle) => {
-                let own = own.filter(|(root, _)| root.id == handle.id);
-                own.map(|(_, server)| server.id)
+    let (own, mut servers) = (cx.heap().served(), Vec::new());
+    for element in reference.elements() {
+        match (element.first(), own) {
+            (Item::Server(server), _) => servers.push(server.id),
+            (Item::Key(_), _) => {
+                if let Some(key) = element.server()? {
+                    call::<()>(key, DELETE_KEY, (), cx)?;
+                }
             }
-            Item::Null => None,
-        })
-        .collect();
+            (Item::Local(handle), Some((own, server))) if own.id == handle.id => {
+                match cx.heap().key() {
+                    Some(_) => cx.heap_mut().delete_selected(),
+                    None => servers.push(server.id),
+                }
+            }
+            (Item::Local(_) | Item::Null, _) => {}
+        }
+    }
     if servers.is_empty() {
         return Ok(());
     }

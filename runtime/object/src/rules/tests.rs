@@ -65,7 +65,7 @@ fn is_accepted(relation: &str) -> bool {
     let pet = Ref::local(heap.create(Box::new(Pet::default())));
     let base = Keeper { pet };
     let root = heap.create(Box::new(Owner { base }));
-    heap.set_root(root);
+    heap.set_own(root);
     let recorded =
         format!("{RULES_MARK}\nowner inverse {relation} pet::of\npet inverse pet::of {relation}");
     heap.definitions

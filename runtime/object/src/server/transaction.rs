@@ -9,10 +9,12 @@ use crate::graph::MESSAGE_BYTES_MAX;
 use crate::heap::{NoDelta, Retention, Writes};
 use crate::limits::{self, Exceeded};
 use crate::parameters::{self, Names};
+use crate::reference::Handle;
 use crate::refusal::{exhausted_without_position, named, stopped};
 use crate::unknown::convert_escaping;
 use crate::{Environment, Execution, Executors, Refused, Verdict, observe};
 use cmsl_base::identity::CONTAINMENT_VERSION;
+use cmsl_client::call::keyed::PARTITION;
 
 impl Replica {
     /// Runs a call as one transaction, which pushes an undo record in the heap. Returns `None`, and pushes
@@ -24,7 +26,7 @@ impl Replica {
         resolved: Option<&Resolved>,
         environment: &Environment,
     ) -> Option<Execution> {
-        let (call, names) = parameters::split(call);
+        let (whole, (call, names)) = (call, parameters::split(call));
         let cx = self.dispatch.context_mut();
         cx.timers = self
             .agendas
@@ -41,8 +43,9 @@ impl Replica {
             if environment.limits.is_counted && !self.is_current() {
                 limits::copy_parts();
             }
-            self.run(call, names, caller, resolved, environment)
+            self.run(whole, caller, resolved, environment)
         });
+        self.spare_foreign_timers();
         if matches!(&outcome, Ok(Ok(Answer(reply))) if reply.is_empty()) {
             self.heap_mut().abandon();
             self.heap_mut().undo_newest();
@@ -111,13 +114,13 @@ impl Replica {
 
     fn run(
         &mut self,
-        call: &[u8],
-        names: Option<Names<'_>>,
+        whole: &[u8],
         caller: Caller,
         resolved: Option<&Resolved>,
         environment: &Environment,
     ) -> Outcome<Answer> {
         self.has_refused = false;
+        let (call, names) = parameters::split(whole);
         let Some(mut call) = Call::parse(call) else {
             return Err(Raised::server_failed("an empty call"));
         };
@@ -138,14 +141,21 @@ impl Replica {
             return Err(misread(&why));
         }
         let (answer, call) = match self.heap().root() {
-            Some(root) => {
-                let answer = self.dispatch.serve(root, &call, caller);
-                match call.with_read_only_flipped() {
-                    Some(call) => (self.dispatch.serve(root, &call, caller), call),
-                    None => (answer, call),
-                }
+            Some(_) if self.heap().partition().is_some() => self.run_for_key(call, names, caller),
+            _ if names.and_then(Names::key).is_some() => {
+                let why = "the call has a key, but the server is not keyed";
+                self.refuse(why);
+                return Err(misread(why));
             }
-            None => (self.construct(&call), call),
+            Some(root) => self.serve(root, call, caller),
+            None if call.number == PARTITION => return self.found_partition(whole),
+            None => {
+                let object = self.construct(&call);
+                (
+                    object.and_then(|_| crate::answer(&(), self.dispatch.context())),
+                    call,
+                )
+            }
         };
         if let Some(why) = call.refusal() {
             self.refuse(&format!("`{}`: {why}", self.name_of(&call, environment)));
@@ -153,16 +163,31 @@ impl Replica {
         answer
     }
 
-    fn construct(&mut self, call: &Call<'_>) -> Outcome<Answer> {
+    /// Runs a method on an object. Also returns the call under the number that this program has for it.
+    pub(super) fn serve<'a>(
+        &mut self,
+        object: Handle,
+        call: Call<'a>,
+        caller: Caller,
+    ) -> (Outcome<Answer>, Call<'a>) {
+        let answer = self.dispatch.serve(object, &call, caller);
+        match call.with_read_only_flipped() {
+            Some(call) => (self.dispatch.serve(object, &call, caller), call),
+            None => (answer, call),
+        }
+    }
+
+    /// Creates the server's own object.
+    pub(super) fn construct(&mut self, call: &Call<'_>) -> Outcome<Handle> {
         let class = self.class.name;
         self.heap_mut().expect_root(class);
-        let root = self.dispatch.construct(call)?;
-        self.heap_mut().set_root(root);
-        crate::answer(&(), self.dispatch.context())
+        let object = self.dispatch.construct(call)?;
+        self.heap_mut().set_own(object);
+        Ok(object)
     }
 
     /// Records that the running call was refused before its method started, and logs a warning.
-    fn refuse(&mut self, why: &str) {
+    pub(super) fn refuse(&mut self, why: &str) {
         self.has_refused = true;
         let warnings = &mut self.heap_mut().warnings;
         warnings.add(&format!("a call was refused: {why}"));

@@ -9,7 +9,7 @@ pub(crate) mod ticks;
 
 use super::{Caller, Replica};
 use crate::agenda::{
-    Activity, Change, Entry, WAITING_BYTES_MAX, WAITING_MAX, prefix_changes, targets,
+    Activity, Change, Entry, Queue, WAITING_BYTES_MAX, WAITING_MAX, prefix_changes, targets,
 };
 use crate::call::{Call, exhausted};
 use crate::limits::{ABANDONED, is_interrupted};
@@ -19,6 +19,7 @@ use crate::{
 };
 use cmsl_base::identity::WAITING_VERSION;
 use cmsl_client::Connector;
+use cmsl_client::call::keyed::CREATE_KEY;
 use cmsl_client::call::queued::{
     AWAIT, DROP_TIMERS, ORPHAN, QUEUE_IS_FULL, Standing, TICK, WITHDRAW, number_in,
 };
@@ -99,8 +100,8 @@ impl Replica {
         let Some(agenda) = self.agendas.live().filter(|it| it.program() != code) else {
             return;
         };
-        if agenda.waiting_count() > 0 {
-            self.agendas.change(Change::Backlog(true));
+        for queue in agenda.queues() {
+            self.agendas.change(Change::Backlog(queue, true));
         }
         self.agendas.change(Change::ResumeSuspended);
         self.agendas
@@ -148,7 +149,7 @@ impl Replica {
             self.tick(&mut command);
         } else if !command.delta.is_empty() {
             command.end_method();
-            self.wake(&mut command);
+            self.wake(Queue::of_call(call), &mut command);
         }
         self.has_refused = has_refused;
         prefix_changes(self.agendas.changes(), &mut command.delta);
@@ -190,7 +191,7 @@ impl Replica {
         let is_behind = self
             .agendas
             .live()
-            .is_some_and(|agenda| agenda.has_backlog());
+            .is_some_and(|agenda| agenda.has_backlog(Queue::of_call(call)));
         let caller = if is_behind {
             Caller::Behind
         } else {
@@ -212,6 +213,10 @@ impl Replica {
             self.has_refused = true;
             return Execution { verdict, ..nothing };
         };
+        let created = self.create_key_of(call, environment);
+        if created.verdict != Verdict::Completed {
+            return created;
+        }
         let mut entry = Entry {
             number,
             bytes: call.into(),
@@ -232,7 +237,18 @@ impl Replica {
         let number = entry.number;
         self.agendas.change(Change::Queue(Arc::new(entry)));
         observe::queued();
-        self.nothing(Standing::Queued(number).to_reply())
+        let reply = Standing::Queued(number).to_reply();
+        Execution { reply, ..created }
+    }
+
+    /// Creates the key of a call that is about to wait, unless it exists or the server has no keys.
+    fn create_key_of(&mut self, call: &[u8], environment: &Environment) -> Execution {
+        let created = parameters::key_of(call).and_then(|key| {
+            let mut creation = CREATE_KEY.to_le_bytes().to_vec();
+            parameters::replace_trailer(&mut creation, &[], Some(key));
+            self.transaction(&creation, Caller::Client, environment)
+        });
+        created.unwrap_or_else(|| self.nothing(Vec::new()))
     }
 
     /// The holder of a grant can remove only its own calls.
@@ -276,24 +292,24 @@ impl Replica {
         })));
     }
 
-    /// Runs the first waiting call whose condition holds, until there is none.
-    fn wake(&mut self, command: &mut Command<'_>) {
+    /// Runs the first call in a queue whose condition holds, until there is none.
+    fn wake(&mut self, queue: Queue, command: &mut Command<'_>) {
         let mut is_complete = false;
         while !is_complete && !command.is_full() {
-            is_complete = self.wake_until_change(command);
+            is_complete = self.wake_until_change(queue, command);
         }
         let Some(agenda) = self.agendas.live() else {
             return;
         };
-        let has_backlog = !is_complete && agenda.waiting_count() > 0;
-        if has_backlog != agenda.has_backlog() {
-            self.agendas.change(Change::Backlog(has_backlog));
+        let has_backlog = !is_complete && agenda.waiting_in(queue).next().is_some();
+        if has_backlog != agenda.has_backlog(queue) {
+            self.agendas.change(Change::Backlog(queue, has_backlog));
         }
     }
 
     /// Tries the waiting calls in order. Returns false if it stops early, because one of them has
     /// changed the state or because the command is full.
-    fn wake_until_change(&mut self, command: &mut Command<'_>) -> bool {
+    fn wake_until_change(&mut self, queue: Queue, command: &mut Command<'_>) -> bool {
         let Some(agenda) = self
             .agendas
             .live()
@@ -304,7 +320,7 @@ impl Replica {
         };
         // A condition depends only on the state and the call, so equal calls need one test.
         let mut refused = BTreeSet::new();
-        for call in agenda.waiting() {
+        for call in agenda.waiting_in(queue) {
             if refused.contains(&call.bytes) {
                 continue;
             }
@@ -393,7 +409,10 @@ impl Replica {
             return Some((Execution::raised(reply), false));
         }
         command.bytes += bytes;
-        self.keep_timers(&execution);
+        self.keep_timers(
+            &execution,
+            (caller == Caller::Woken).then_some(entry.number),
+        );
         let has_changed = !execution.delta.is_empty();
         if has_changed {
             let earlier =
@@ -414,16 +433,18 @@ impl Replica {
     ) -> Option<Execution> {
         let attempted = self.attempt(call, caller, None, environment);
         let execution = self.admit(attempted, call, environment)?;
-        self.keep_timers(&execution);
+        self.keep_timers(&execution, None);
         Some(execution)
     }
 
-    fn keep_timers(&mut self, execution: &Execution) {
+    /// `woken` is the number of the waiting call that has run, if one has.
+    fn keep_timers(&mut self, execution: &Execution, woken: Option<u64>) {
         let changes = std::mem::take(&mut self.dispatch.context_mut().timers.changes);
         if execution.verdict == Verdict::Completed {
             changes
                 .into_iter()
                 .for_each(|change| self.agendas.change(change));
+            self.end_deleted_key(woken);
         }
     }
 }

@@ -132,14 +132,14 @@ impl<T: Class> Array<Ref<T>> {
     /// several objects, which `x[i]` selects, much as a C++ pointer can point to an array.
     #[must_use]
     pub fn group(&self) -> Ref<T> {
-        Ref::group(self.items.iter().map(Ref::first).collect())
+        Ref::joined(self.items.iter().cloned())
     }
 
     /// Splits a reference to several objects into an array with one element per object.
     #[must_use]
     pub fn of_group(group: &Ref<T>) -> Array<Ref<T>> {
         Array {
-            items: group.items().map(Ref::to).collect(),
+            items: group.elements().collect(),
         }
     }
 

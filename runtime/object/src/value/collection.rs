@@ -161,6 +161,15 @@ impl<T: Class> Key for Ref<T> {
     }
 }
 
+impl<T: Class> Key for crate::Keyed<T> {
+    const PLACED: bool = true;
+    type Entries<V: Value> = InInsertionOrder<Self, V>;
+
+    fn order(&self, other: &Self) -> Ordering {
+        self.cmp(other)
+    }
+}
+
 impl<T: Value> Key for Future<T> {
     const PLACED: bool = true;
     type Entries<V: Value> = InInsertionOrder<Self, V>;

@@ -1,6 +1,7 @@
 //! The `Value` implementations for numbers, booleans, chars and references.
 
 use super::{Show, Value};
+use crate::reference::Target;
 use crate::{Class, Damaged, Decoder, Encoder, Ref, Tracer};
 use std::fmt;
 
@@ -113,7 +114,8 @@ impl<T: Class> Value for Ref<T> {
     }
 
     fn encoded_bytes(&self, _: usize) -> usize {
-        4 * self.items().len()
+        let bytes = |element: &Target| 4 + element.key().map_or(0, |key| 8 + key.len());
+        self.target.elements().iter().map(bytes).sum()
     }
 
     fn write(&self, out: &mut Encoder) {
@@ -129,7 +131,7 @@ impl<T: Class> Value for Ref<T> {
     }
 
     fn print(&self, out: &mut super::Printer<'_>) {
-        out.reference(&mut self.items());
+        out.reference(&self.target);
     }
 
     fn describe(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

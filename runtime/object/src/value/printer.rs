@@ -5,6 +5,7 @@
 
 use super::text::STRING_BYTES_MAX;
 use super::{Text, Value};
+use crate::reference::Target;
 use crate::{Context, Handle, Item, Outcome, limits};
 use std::fmt::{self, Write as _};
 
@@ -77,22 +78,36 @@ impl Printer<'_> {
         self.text.push(close);
     }
 
-    pub(super) fn reference(&mut self, items: &mut dyn ExactSizeIterator<Item = Item>) {
-        let print = |item, out: &mut Self| match item {
+    pub(super) fn reference(&mut self, target: &Target) {
+        let print = |element: &Target, out: &mut Self| match element.first() {
             Item::Null => out.write("null"),
             Item::Local(handle) => out.object(handle),
-            Item::Server(server) => {
-                let class = out.cx.heap().class_at(server.class);
-                out.write(format_args!(
-                    "server {}",
-                    class.map_or("?", |class| class.name)
-                ));
+            Item::Server(server) | Item::Key(server) => {
+                out.server("server", server.class);
+                if let Some(key) = element.key() {
+                    out.write("[");
+                    out.quoted('"', key);
+                    out.write("]");
+                }
             }
         };
-        match items.len() {
-            1 => items.for_each(|item| print(item, self)),
-            _ => self.sequence(['[', ']'], items, print),
+        match target.elements() {
+            [only] => print(only, self),
+            all => self.sequence(['[', ']'], all.iter(), print),
         }
+    }
+
+    /// Writes a `keyed<T>`, given the class of its server.
+    pub(crate) fn keyed(&mut self, class: Option<u32>) {
+        match class {
+            Some(class) => self.server("keyed server", class),
+            None => self.write("null"),
+        }
+    }
+
+    fn server(&mut self, kind: &str, class: u32) {
+        let class = self.cx.heap().class_at(class);
+        self.write(format_args!("{kind} {}", class.map_or("?", |it| it.name)));
     }
 
     fn object(&mut self, handle: Handle) {

@@ -5,7 +5,7 @@
 //! server is first asked for the stored reply. The same *inquiry* precedes the call of a method that has
 //! become read-only, or whose stored results may have another type.
 
-use super::{CALL_TIMEOUT, ResultTypes, WAIT_SECONDS, respond};
+use super::{CALL_TIMEOUT, Receiver, ResultTypes, WAIT_SECONDS, respond};
 use crate::access::Caller;
 use crate::body::read_json;
 use crate::capacity::Memory;
@@ -119,11 +119,11 @@ fn unless_upgrading(gateway: &Gateway, problem: Problem) -> Problem {
 pub(super) async fn of_unknown_method(
     gateway: &Gateway,
     caller: &Caller,
-    path @ [class, name, method]: [&str; 3],
+    (path @ [class, name, method], server_key): ([&str; 3], Option<&str>),
     (request, body): (&Parts, Body),
     problem: Problem,
 ) -> Answer {
-    let Some(request_id) = key_of_post(request).and_then(|key| caller.request_id(key)) else {
+    let Some(key) = key_of_post(request) else {
         return Err(problem);
     };
     // An inquiry is a command, which a caller without the right to write must not cause.
@@ -148,6 +148,11 @@ pub(super) async fn of_unknown_method(
         .filter(|it| it.protocol.kind() != Replication::Register)
     else {
         return Err(unless_upgrading(gateway, problem));
+    };
+    let server = Receiver::of(&server, server_key, path).ok();
+    let Some((server, request_id)) = server.and_then(|it| Some((it, it.request_id(caller, key)?)))
+    else {
+        return Err(problem);
     };
     let mut memory = Memory::default();
     let json = read_json(&request.headers, body, &gateway.capacity, &mut memory).await?;

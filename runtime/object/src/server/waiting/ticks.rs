@@ -5,7 +5,7 @@
 //! ticks at once if calls would otherwise crowd out the timers.
 
 use super::{Caller, Command, METHODS_MAX, RETRY_DELAY, Replica};
-use crate::agenda::{Change, Entry, TimerState};
+use crate::agenda::{Change, Entry, Queue, TimerState};
 use crate::context::monotonic_time;
 use crate::limits::ABANDONED;
 use crate::{Environment, Execution, Executors, Verdict};
@@ -51,8 +51,11 @@ impl Replica {
             }
             self.agendas.change_notes(|notes| notes.paused_at = None);
         }
-        if self.agendas.live().is_some_and(|it| it.has_backlog()) && !self.is_turn_of_timers() {
-            self.wake(command);
+        let backlogs = self.agendas.live().map_or(Vec::new(), |it| it.backlogs());
+        if !backlogs.is_empty() && !self.is_turn_of_timers() {
+            for queue in backlogs {
+                self.wake(queue, command);
+            }
         }
         let now = self.dispatch.context().now().0;
         let is_agreed = self.is_current() && all_execute(environment);
@@ -125,7 +128,7 @@ impl Replica {
         self.advance_timer(timer, now);
         command.bytes += timer.bytes.len();
         let (mut why, has_started) = match self.run_later(timer, Caller::Timer, command) {
-            Some((_, true)) => return self.wake(command),
+            Some((_, true)) => return self.wake(Queue::of_call(&timer.bytes), command),
             Some((execution, _)) if execution.verdict == Verdict::Completed => return,
             Some((execution, _)) => (self.exception_in(&execution.reply), !self.has_refused),
             None => (
