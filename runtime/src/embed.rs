@@ -61,7 +61,9 @@ pub use served::{Client, client, find};
 
 /// Items that every included module re-exports, unless the program defines the same name.
 pub mod common {
-    pub use super::{Blob, Cluster, Failure, HostError, Model, Node, Reads, Replication, Settled};
+    pub use super::{
+        Blob, Cluster, Failure, HostError, Keyed, Model, Node, Reads, Replication, Settled,
+    };
 }
 
 /// Items for generated code only.

@@ -16,6 +16,7 @@ mod garbage;
 mod greedy;
 mod hanging;
 mod histories;
+mod keyed;
 mod keys;
 mod large;
 mod limits;

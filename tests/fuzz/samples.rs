@@ -13,6 +13,7 @@ use std::time::Duration;
 use cmsl_runtime::call::directory::{
     Admission, DirectoryCall, DirectoryReply, Token, TokenCall, TokenRights, Tokens,
 };
+use cmsl_runtime::call::keyed::Partitions;
 use cmsl_runtime::call::{Call, method, read_only};
 use cmsl_runtime::client::{Model, ServerSpec};
 use cmsl_runtime::clock::Time;
@@ -584,6 +585,7 @@ fn directory() -> Vec<Vec<u8>> {
         DirectoryReply::Invited(HostId(3)),
         DirectoryReply::Done,
         DirectoryReply::Tokens(tokens()),
+        DirectoryReply::FoundKeyed(1, Partitions::new(ServerId(2), 16).unwrap()),
     ];
     let calls = calls.iter().map(Wire::to_bytes);
     let replies = replies.iter().map(Wire::to_bytes);

@@ -280,13 +280,13 @@ impl Directory {
         };
         let awaits_version = self.shared().expected_version > self.live.version.active;
         let lacks_version = spec.partitions().is_some() && self.live.version.active < KEYED_VERSION;
-        if lacks_version && !(patient && awaits_version) {
+        if lacks_version && !patient {
             return invalid(format!(
                 "server {}: keyed servers need cluster version 4; upgrade all hosts, and run `kernel finalize`",
                 spec.class
             ));
         }
-        if patient && (may_improve || awaits_version) {
+        if patient && (may_improve || awaits_version || lacks_version) {
             return Err(DirectoryReply::Wait);
         }
         let mut sets = placed.map_err(|mut few| {

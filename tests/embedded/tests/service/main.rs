@@ -8,6 +8,7 @@ mod calls;
 mod caretaker;
 mod documented;
 mod hosts;
+mod keyed;
 mod lanes;
 mod observed;
 mod parsers;

@@ -6,6 +6,7 @@ mod blobs;
 mod browser;
 mod client;
 mod hosts;
+mod keyed;
 mod limits;
 mod retries;
 mod serving;

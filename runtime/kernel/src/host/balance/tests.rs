@@ -164,6 +164,30 @@ fn new_hosts_take_their_share() {
 }
 
 #[test]
+fn partitions_and_their_leaders_are_even_whatever_else_the_hosts_run() {
+    for (count, hosts) in [(16, 6), (6, 4), (7, 5), (2, 6)] {
+        let mut servers = array(&[0, 1, 2], count, Layout::Keyed);
+        let pinned = Entry {
+            class: "holder".to_owned(),
+            ..server(&[3])
+        };
+        servers.extend(vec![pinned; 30]);
+        let placement = &balanced(servers, hosts)[..count as usize];
+        let spread = |it: Vec<usize>| it.iter().max().unwrap() - it.iter().min().unwrap();
+        assert!(spread(loads(placement, hosts)) <= 1, "{placement:?}");
+
+        let partitions = array(&[], count, Layout::Keyed).into_iter().zip(placement);
+        let partitions = partitions.map(|(entry, hosts)| Entry {
+            hosts: ids(hosts),
+            ..entry
+        });
+        let leaders = partition_leaders(&catalogue(partitions.collect()));
+        let leaders = Vec::from_iter(leaders.values().map(|host| vec![host.0]));
+        assert!(spread(loads(&leaders, hosts)) <= 1, "{leaders:?}");
+    }
+}
+
+#[test]
 fn some_servers_never_move() {
     let legacy = Entry {
         affinity: None,

@@ -1,0 +1,262 @@
+//! Keyed servers in the program `keyed.cmsl`: restarts, backups, edits, commands and new hosts.
+
+use crate::compiled::{CompiledCluster, built, output_of};
+use cmsl_harness::{Process, Signal, free_addresses, until, until_within};
+use cmsl_runtime::identity::HostId;
+use cmsl_runtime::status::{self, ClusterStatus, ServerView};
+use std::fs;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::sync::LazyLock;
+use std::time::Duration;
+
+const SOURCE: &str = include_str!("keyed.cmsl");
+static FIRST: LazyLock<PathBuf> = LazyLock::new(|| cmsl_tests::build("tests/cluster/keyed.cmsl"));
+
+struct Shop(CompiledCluster);
+
+impl Shop {
+    fn open(program: &Path, partitions: u32) -> Self {
+        let mut hosts = CompiledCluster::prepare(3);
+        hosts.set_variable("CMSL_BALANCE_SECONDS", "1");
+        hosts.start_all(program);
+        let shop = Self(hosts);
+        assert_eq!(shop.says(&format!("create {partitions}")), "");
+        shop
+    }
+
+    fn begin(&self, words: &str) -> Process {
+        let mut client = self.0.client_of(&FIRST, words);
+        client.env("CMSL_UNAVAILABLE_SECONDS", "60");
+        Process::spawn(client.stdout(Stdio::piped()))
+    }
+
+    fn says(&self, words: &str) -> String {
+        output_of(self.begin(words))
+    }
+
+    fn kernel(&self, words: &str) -> String {
+        self.0.operate(&FIRST, words).expect_status(0).stdout
+    }
+
+    fn await_status(&self, part: &str) {
+        until(part, || self.0.status().to_text().find(part));
+    }
+
+    /// Adds hosts that run this program. Returns their processes, and the addresses of all hosts.
+    fn grow(&self, program: &Path, count: usize) -> (Vec<Process>, Vec<SocketAddr>) {
+        let addresses = free_addresses(count);
+        let hosts = addresses.iter().enumerate().map(|(number, address)| {
+            let data = self.0.folder.path().join(format!("new{number}"));
+            let file = data.with_extension("join");
+            fs::write(&file, self.kernel(&format!("invite new{number}"))).unwrap();
+            let mut join = Command::new(program);
+            join.args(["kernel", "join"]).arg(file);
+            join.args(["--with-parent", "--listen", &address.to_string(), "--data"]);
+            join.arg(&data).env("CMSL_BALANCE_SECONDS", "1");
+            let mut host = Process::spawn_logged(&mut join, &data.with_extension("log"));
+            host.wait_until_listening();
+            host
+        });
+        (
+            hosts.collect(),
+            [&self.0.addresses[..], &addresses].concat(),
+        )
+    }
+}
+
+fn partitions(status: &ClusterStatus) -> Vec<&ServerView> {
+    let views = status.servers.iter();
+    views.filter(|it| it.about.class == "cart").collect()
+}
+
+/// Returns the size of the keyed server's replicas on a host.
+fn bytes_on(status: &ClusterStatus, host: u16) -> u64 {
+    let held = partitions(status).into_iter();
+    let held = held.filter(|it| it.about.hosts.contains(&HostId(host)));
+    held.filter_map(|it| status.state_bytes(HostId(host), it.about.server))
+        .sum()
+}
+
+/// Waits until each of six hosts has its share of the replicas and leaders of twelve partitions.
+fn await_even_spread(addresses: &[SocketAddr]) -> ClusterStatus {
+    until_within(Duration::from_mins(5), "an even spread", || {
+        let status = status::ask(addresses).ok()?;
+        let all = partitions(&status);
+        let is_even = (0..6).map(HostId).all(|host| {
+            let replicas = all.iter().filter(|it| it.about.hosts.contains(&host));
+            let leaders = all.iter().filter(|it| it.leader == Some(host));
+            (replicas.count(), leaders.count()) == (6, 2)
+        });
+        is_even.then_some(status)
+    })
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn keys_timers_and_waiting_calls_survive_restarts_and_a_restore() {
+    let mut shop = Shop::open(&FIRST, 4);
+    shop.says("fill 2000");
+    assert_eq!(shop.says("order favourite"), "2");
+    let waiting = shop.begin("wait ann 1");
+    shop.says("later bo 100000");
+    shop.await_status("waiting calls: 1, timers: 1");
+    shop.0.kill_all();
+    shop.0.start_all(&FIRST);
+    shop.await_status("2003 keys");
+    shop.kernel("compact");
+    shop.0.kill_all();
+    shop.0.start_all(&FIRST);
+    shop.says("later ann 1");
+    assert_eq!(output_of(waiting), "1");
+    assert_eq!(shop.says("audit"), "2003 2002");
+    shop.await_status("4 partitions, 2003 keys");
+
+    let file = shop.0.data(0).with_extension("backup");
+    let file = file.display();
+    shop.kernel(&format!("backup {file} --consistent"));
+    for selection in ["", " --servers carts,shop"] {
+        let mut new = Shop(CompiledCluster::prepare(1));
+        let address = new.0.addresses[0];
+        new.kernel(&format!(
+            "restore {file} --name a --listen {address}{selection}"
+        ));
+        let mut run = Command::new(&*FIRST);
+        run.args(["kernel", "run", "--data"]).arg(new.0.data(0));
+        new.0.spawn(0, &mut run);
+        new.0.wait_until_listening(0);
+        assert_eq!(new.says("audit"), "2003 2002");
+        assert_eq!(new.says("order user7"), "3");
+        new.await_status("timers: 1");
+    }
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn commands_treat_the_partitions_as_one_server() {
+    let shop = Shop::open(&FIRST, 4);
+    shop.says("fill 100");
+    until("the partitions in JSON", || {
+        let status: serde_json::Value = serde_json::from_str(&shop.kernel("status --json")).ok()?;
+        let servers = status["servers"].as_array()?.iter();
+        let keys = servers.filter_map(|it| it["partition"]["keys"].as_u64());
+        (keys.sum::<u64>() == 100).then_some(())
+    });
+    let said = shop.kernel("request-ids carts 10");
+    assert!(
+        said.contains("3 MiB") && said.contains("4 partitions"),
+        "{said}"
+    );
+    shop.kernel("tolerance carts 0");
+    let status = shop.0.status();
+    assert!(
+        partitions(&status)
+            .iter()
+            .all(|it| it.about.hosts.len() == 1)
+    );
+    shop.kernel("tolerance carts 1");
+    assert_eq!(shop.says("audit"), "100 100");
+
+    let one = partitions(&status)[2].about.server.0;
+    let refused = shop.0.operate(&FIRST, &format!("delete {one}")).stderr;
+    assert!(refused.contains("all 4 partitions"), "{refused}");
+    shop.kernel("delete carts --force");
+    until("no partition", || {
+        partitions(&shop.0.status()).is_empty().then_some(())
+    });
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn edit_converts_all_keys_but_cannot_remove_the_constructor() {
+    let text = SOURCE.replace(
+        "return total; } // get",
+        "return total + bonus + 10; } attribute long bonus;",
+    );
+    let edited = built("edited-keyed/keyed.cmsl", &text);
+    let text = SOURCE.replace("(long start) { total = start; }", "() { }");
+    let unfit = built("unfit-keyed/keyed.cmsl", &text.replace("cart (0)", "cart"));
+    let mut shop = Shop::open(&FIRST, 3);
+    shop.says("fill 100");
+
+    shop.0.stop(&[0], Signal::TERM);
+    let refused = cmsl_tests::run(shop.0.command(0, &unfit));
+    assert!(refused.stderr.contains("constructor"), "{refused:?}");
+    shop.0.stop(&[1, 2], Signal::TERM);
+    shop.0.start_all(&edited);
+    assert_eq!(shop.says("audit"), "100 1100");
+    assert_eq!(shop.says("order new"), "11");
+    assert_eq!(shop.says("audit"), "101 1111");
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn new_hosts_take_half_of_the_keys_without_a_failed_call() {
+    grow_under_load(&FIRST, 6000);
+}
+
+#[test]
+#[ignore = "takes long"]
+fn million_keys_are_small_and_spread_over_new_hosts() {
+    let program = cmsl_tests::beside_tests("released-keyed");
+    let build = cmsl_tests::Cmsl::new(["build", "--release", "tests/cluster/keyed.cmsl", "-o"]);
+    let _ = build.arg(&program).run().expect_status(0);
+    let per_key = grow_under_load(&program, 1_000_000);
+    assert!(per_key <= 300, "{per_key}");
+}
+
+fn resident_bytes(pid: u32) -> u64 {
+    let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
+    let line = status.lines().find(|it| it.starts_with("VmRSS:")).unwrap();
+    1024 * line
+        .split_whitespace()
+        .nth(1)
+        .unwrap()
+        .parse::<u64>()
+        .unwrap()
+}
+
+/// Goes from three hosts to six. Returns the resident memory that a key took on a host before.
+fn grow_under_load(program: &Path, keys: u64) -> u64 {
+    let shop = Shop::open(program, 12);
+    let empty = resident_bytes(shop.0.pid(0));
+    let mut fill = shop.0.client_of(program, &format!("fill {keys}"));
+    assert!(fill.status().unwrap().success());
+    shop.await_status(&format!("{keys} keys"));
+    let most = (0..3).map(|host| resident_bytes(shop.0.pid(host))).max();
+    let per_key = most.unwrap().saturating_sub(empty) / keys;
+    // Between snapshots, the reported size is an estimate that grows with each change.
+    shop.kernel("compact");
+    let before = bytes_on(&shop.0.status(), 0);
+
+    let load = shop.begin("load");
+    let (_hosts, addresses) = shop.grow(program, 3);
+    await_even_spread(&addresses);
+    shop.says("order stop");
+    assert_eq!(output_of(load), "done");
+    shop.kernel("compact");
+    let status = await_even_spread(&addresses);
+    let after = Vec::from_iter((0..6).map(|host| bytes_on(&status, host)));
+    println!("{per_key} bytes of memory per key; state of {before} bytes, then {after:?}");
+    for (host, bytes) in after.into_iter().enumerate() {
+        assert!(bytes * 10 <= before * 6, "host {host}: {bytes} of {before}");
+    }
+    let all = partitions(&status).into_iter();
+    let count: u64 = all.filter_map(|it| status.key_count(it)).sum();
+    assert_eq!(count, keys + 51);
+    per_key
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn creation_needs_cluster_version_4() {
+    let mut shop = Shop(CompiledCluster::prepare(3));
+    shop.0.set_variable("CMSL_FINALIZE_SECONDS", "never");
+    shop.0.start_all(&FIRST);
+    let refused = cmsl_tests::run(shop.0.client_of(&FIRST, "create 2"));
+    assert!(refused.stderr.contains("kernel finalize"), "{refused:?}");
+    shop.kernel("finalize");
+    shop.says("create 2");
+    assert_eq!(shop.says("order ann"), "1");
+}
