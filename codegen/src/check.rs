@@ -4,6 +4,7 @@
 //! then check the rules that depend on effects: `const` methods, shared variables, replay and
 //! deadlocks.
 
+mod atomic;
 mod backoff;
 mod cells;
 mod construction;
@@ -49,6 +50,7 @@ pub(crate) fn run(checker: &mut Checker<'_>) {
     cells::check(checker);
     backoff::check(checker);
     waiting::check(checker);
+    atomic::check(checker);
     turns::check(checker);
     models::check(checker);
     hosts::check(checker);

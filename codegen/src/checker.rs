@@ -21,7 +21,9 @@ use crate::ir::{ClassId, ConstructorId, FunctionId, Module, ModuleId, Program};
 
 pub(crate) use bodies::Bodies;
 pub(crate) use damage::SyntaxDamage;
-pub(crate) use facts::{Call, ClassPart, Facts, Nondeterminism, Receiver, Replicated, Write};
+pub(crate) use facts::{
+    BlockFacts, Call, ClassPart, Facts, Nondeterminism, Receiver, Replicated, Write,
+};
 pub(crate) use symbols::{Member, Members, ModuleScope, Scope, Symbol};
 pub(crate) use syntax::{ClassSource, GlobalSource, GlobalState, OutOfLine, Source, TypedefState};
 

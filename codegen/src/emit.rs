@@ -19,6 +19,7 @@
 
 mod agenda;
 mod arguments;
+mod atomic;
 mod attempt;
 mod body;
 mod builtin;

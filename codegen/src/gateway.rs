@@ -6,7 +6,8 @@ use cmsl_parser::{Diagnostic, Span};
 use crate::codes::embedding::NOT_EXPOSABLE;
 use crate::codes::servers::NO_CLUSTER;
 use crate::ir::{
-    ClassId, ClassKind, Created, Exposed, Gateway, GatewaySettings, MethodId, Program, Type,
+    CallTarget, ClassId, ClassKind, Created, Exposed, FunctionId, Gateway, GatewaySettings,
+    MethodId, Program, Type,
 };
 
 /// The first part of the paths of blobs.
@@ -44,7 +45,13 @@ pub fn expose(
         move |why: String| BadSetting { key, entry, why }
     };
     let (mut methods, mut stores) = (Vec::<Exposed>::new(), Vec::new());
+    let mut functions: Vec<(FunctionId, bool)> = Vec::new();
     for entry in &settings.expose {
+        if let Some(id) = function_in(program, entry).map_err(bad("expose", entry))? {
+            functions.retain(|it| it.0 != id);
+            functions.push((id, false));
+            continue;
+        }
         if let Some(store) = store_in(program, entry).map_err(bad("expose", entry))? {
             stores.push(store);
             continue;
@@ -72,6 +79,13 @@ pub fn expose(
         if entry.split('/').next() == Some(BLOBS) {
             return wrong("blobs always need a token");
         }
+        if let Some(id) = function_in(program, entry).map_err(bad("anonymous", entry))? {
+            match functions.iter_mut().find(|it| it.0 == id) {
+                Some((_, is_anonymous)) => *is_anonymous = true,
+                None => return wrong("`expose` does not"),
+            }
+            continue;
+        }
         let (class, listed) = methods_in(program, entry).map_err(bad("anonymous", entry))?;
         if program.class(class).is_blob_store {
             return wrong("blobs always need a token");
@@ -95,11 +109,17 @@ pub fn expose(
             errors.push(*error);
         }
     }
+    errors.extend(
+        functions
+            .iter()
+            .filter_map(|it| check_function(program, it.0)),
+    );
     errors.extend(byzantine_server(program, &methods));
     let settings = settings.clone();
     program.gateway = Some(Gateway {
         settings,
         methods,
+        functions,
         stores,
     });
     Ok(errors)
@@ -146,6 +166,44 @@ fn store_in(program: &Program, entry: &str) -> Result<Option<String>, String> {
         ));
     }
     Ok(Some(store.to_owned()))
+}
+
+/// Returns the atomic function that an entry names, unless it names a class or no function.
+fn function_in(program: &Program, entry: &str) -> Result<Option<FunctionId>, String> {
+    let all = (0..program.functions.len()).map(FunctionId::at);
+    let named = Vec::from_iter(all.filter(|&id| {
+        let function = program.function(id);
+        !function.is_forward && program.qualified(&function.name, function.module) == entry
+    }));
+    let is_class = || {
+        program
+            .own_classes()
+            .any(|id| program.class_name(id) == entry)
+    };
+    match named[..] {
+        [] => Ok(None),
+        _ if is_class() || entry == BLOBS => Ok(None),
+        _ if ["status", "docs"].contains(&entry) => Err(format!(
+            "`/{entry}` is a page of the gateway; rename the function"
+        )),
+        [id] if program.function(id).is_atomic => Ok(Some(id)),
+        [_] => Err("only an `atomic` function can be exposed".to_owned()),
+        _ => Err("the function is overloaded; rename the others".to_owned()),
+    }
+}
+
+fn check_function(program: &Program, id: FunctionId) -> Option<Diagnostic> {
+    let function = program.function(id);
+    let error = |why: String, at: Option<(Span, &str)>, help: &str| {
+        let message = format!("`{}` cannot be exposed, because {why}", function.name);
+        let error = Diagnostic::new(NOT_EXPOSABLE, function.span, message).help(help);
+        Err(Box::new(
+            at.into_iter()
+                .fold(error, |error, (span, what)| error.label(span, what)),
+        ))
+    };
+    let checked = check_types(program, CallTarget::Function(id), function.result, error);
+    checked.err().map(|it| *it)
 }
 
 /// Returns the class and the methods that an entry `CLASS` or `CLASS.METHOD` names.
@@ -216,8 +274,23 @@ fn check(program: &Program, exposed: &Exposed) -> Result<(), Box<Diagnostic>> {
         let at = Some((program.method(other).span, "this method has the same name"));
         return error("it is overloaded".to_owned(), at, "rename one of them");
     }
-    let parameters = || program.parameters(exposed.method).map(|it| it.1);
-    let types = || parameters().chain([method.result]);
+    check_types(
+        program,
+        CallTarget::Method(exposed.method),
+        method.result,
+        error,
+    )
+}
+
+/// `error` takes the reason, a place with its label, and the help.
+fn check_types(
+    program: &Program,
+    target: CallTarget,
+    result: Type,
+    error: impl Fn(String, Option<(Span, &str)>, &str) -> Result<(), Box<Diagnostic>>,
+) -> Result<(), Box<Diagnostic>> {
+    let parameters = || program.parameters_of(target).map(|it| it.1);
+    let types = || parameters().chain([result]);
     if let Some(ty) = types().find(|&ty| !has_json_form(program, ty)) {
         let why = format!("`{}` has no JSON form", program.show(ty));
         return error(why, None, "use another type");

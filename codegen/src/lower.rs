@@ -8,6 +8,7 @@
 //! to its callers.
 
 mod accept;
+mod atomic;
 mod blob_store;
 mod body;
 mod budget;
@@ -79,6 +80,8 @@ pub(crate) struct Lower<'c, 'a> {
     locals: Vec<Local>,
     /// For each local, whether it only ever refers to objects created in this body.
     fresh: Vec<bool>,
+    /// The locals that have been changed, with repetitions.
+    changed_locals: Vec<LocalId>,
     locality: Locality,
     visible: Visible<'a>,
     hidden: BTreeMap<&'a str, Hidden>,
@@ -109,6 +112,7 @@ impl<'c, 'a> Lower<'c, 'a> {
             result: None,
             locals: Vec::new(),
             fresh: Vec::new(),
+            changed_locals: Vec::new(),
             locality: Locality::default(),
             visible: Visible::default(),
             hidden: BTreeMap::new(),

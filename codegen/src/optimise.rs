@@ -22,7 +22,9 @@ use crate::ir::{
 pub(crate) fn optimise(program: &mut Program) {
     let all = Vec::from_iter(program.targets());
     for &target in &all {
-        if !has_server_loop(&program.body_of(target).block) {
+        // An atomic block cannot send calls without waiting, and defers them by itself.
+        let body = program.body_of(target);
+        if body.runs_in_blocks || !has_server_loop(&body.block) {
             continue;
         }
         let mut body = program.body_of(target).clone();
@@ -96,6 +98,9 @@ impl Rewriting<'_> {
     /// the analysis of the enclosing loop has to take into account.
     fn block(&mut self, block: &mut Block) {
         for stmt in &mut block.statements {
+            if let StmtKind::Atomic { .. } = stmt.kind {
+                continue;
+            }
             stmt.blocks_mut(&mut |inner| self.block(inner));
             let StmtKind::ForEvery { .. } = stmt.kind else {
                 continue;

@@ -25,6 +25,7 @@
 //! ```
 
 mod api;
+mod atomic;
 mod backend;
 mod blob;
 mod call;
@@ -74,7 +75,7 @@ pub mod generated {
     }
     pub use super::convert::{Copied, Copying, FromValue, Same, ToValue};
     pub use super::failure::{Kind, describe};
-    pub use super::remote::{Arguments, Exceptions, Remote};
+    pub use super::remote::{Arguments, Exceptions, Remote, call_function};
 }
 
 /// Includes the module that `cmsl_codegen::build::compile` generated from a program. Pass `"queue"`

@@ -486,6 +486,7 @@ fn entry(id: u64) -> Arc<Entry> {
             &[(HostId(0), 5), (HostId(1), 6), (HostId(2), 7)],
         ),
         reads: Reads::Latest,
+        coordination: None,
         affinity: id.is_multiple_of(2).then(|| Affinity {
             preferred: vec![HostId(2)],
             array: Some(Array {

@@ -145,6 +145,8 @@ pub struct Declarator {
 /// A function, a method or a constructor.
 #[derive(Debug, Clone)]
 pub struct Function {
+    /// Span of the `atomic` before the return type, if present.
+    pub atomic: Option<Span>,
     /// The return type; `None` for a constructor.
     pub result: Option<Type>,
     /// The name, qualified by its class if it is defined out of line.

@@ -66,6 +66,8 @@ pub enum StmtKind {
         /// The `catch` clauses, in order. Never empty.
         catches: Vec<Catch>,
     },
+    /// `atomic { … }`
+    Atomic(Block),
     /// `throw e;`, or `throw;` inside a `catch` block.
     Throw(Option<Expr>),
     /// `assert (e);`

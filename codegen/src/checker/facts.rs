@@ -99,6 +99,19 @@ pub(crate) struct Facts {
     pub creations: Vec<Created>,
     /// The bodies that every run of this one calls, unless an exception comes first.
     pub certain_calls: Vec<CallTarget>,
+    /// The word `atomic` of an atomic function.
+    pub atomic: Option<Span>,
+    pub blocks: Vec<BlockFacts>,
+}
+
+/// The writes and calls within one `atomic` statement.
+#[derive(Clone, Debug)]
+pub(crate) struct BlockFacts {
+    pub span: Span,
+    /// The index of the first local that is declared in the block.
+    pub first_local: usize,
+    pub writes: Vec<Write>,
+    pub calls: Vec<Call>,
 }
 
 impl Facts {
@@ -115,19 +128,20 @@ impl Facts {
     /// Replaces every `Receiver::Local` with `Fresh` if the local only ever refers to objects
     /// created by the body, and with `Other` otherwise.
     pub fn settle(&mut self, fresh: &[bool]) {
-        let settle = |receiver: &mut Receiver| {
-            if let Receiver::Local(id) = *receiver {
-                *receiver = match fresh.get(id.index()) {
-                    Some(true) => Receiver::Fresh,
-                    _ => Receiver::Other,
-                };
+        let settle = |writes: &mut [Write], calls: &mut [Call], first_local: usize| {
+            let written = writes.iter_mut().map(|write| &mut write.receiver);
+            for receiver in written.chain(calls.iter_mut().map(|call| &mut call.receiver)) {
+                if let Receiver::Local(id) = *receiver {
+                    *receiver = match fresh.get(id.index()) {
+                        Some(true) if id.index() >= first_local => Receiver::Fresh,
+                        _ => Receiver::Other,
+                    };
+                }
             }
         };
-        self.writes
-            .iter_mut()
-            .for_each(|write| settle(&mut write.receiver));
-        self.calls
-            .iter_mut()
-            .for_each(|call| settle(&mut call.receiver));
+        settle(&mut self.writes, &mut self.calls, 0);
+        for block in &mut self.blocks {
+            settle(&mut block.writes, &mut block.calls, block.first_local);
+        }
     }
 }

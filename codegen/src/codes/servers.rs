@@ -296,8 +296,8 @@ rules! {
     /// `reentrant_call`. Unless the method catches the exception, it is rolled back, and its caller can try
     /// again.
     ///
-    /// To rule deadlocks out, let calls go in one direction only. For example, a `teller` can call both
-    /// accounts, which call nobody. The check considers classes, not individual servers, so it also reports
+    /// To rule deadlocks out, let calls go in one direction only. For example, an atomic function can call both
+    /// accounts, which call nobody. It also undoes the withdrawal if the deposit fails. The check considers classes, not individual servers, so it also reports
     /// servers of one class that form a tree.
     MUTUAL_WAIT = "W0517" Warning "servers may wait for each other";
 
@@ -356,6 +356,32 @@ rules! {
     ///
     /// The predefined classes `turns` and `blob_store` cannot have keys.
     CANNOT_HAVE_KEYS = "E0527" Error "the class cannot have keys";
+
+    /// An atomic block runs again after a conflict, and the servers execute its calls more than once before
+    /// they commit them. So neither the block nor the code that it calls may do anything that cannot be
+    /// undone:
+    ///
+    /// - At its caller, the block may change only local variables and the objects that it has created. An
+    ///   object counts as such if a variable of the block holds nothing but results of `new`.
+    /// - Neither the block nor its methods may print, sleep, call Rust code, use the content of a blob, or
+    ///   create or delete a server or a key.
+    /// - The block may not call a method with `when`, use futures or `keys`, or contain another block.
+    ///
+    /// The methods may set and cancel timers, which takes effect when the block commits.
+    NOT_IN_BLOCK = "E0528" Error "an atomic block does something that cannot be undone";
+
+    /// While an atomic block commits, it locks the servers and keys that it calls. If a method of such a
+    /// server waited for another server, it could wait for one of those locks, and at the same time hold up the
+    /// decision that releases it. A class that a block calls must therefore have no method that calls, finds or
+    /// creates servers, or that uses the content of a blob. That includes the methods that no block calls, and
+    /// those of derived classes.
+    ///
+    /// Move such a method into an atomic function, or into another server class.
+    CANNOT_BE_IN_BLOCK = "E0529" Error "an atomic block cannot call this class";
+
+    /// Only a function outside a class can be declared `atomic`. It needs a parameter that is a server or a
+    /// `keyed<C>`. The first such parameter is its *home*, which stores the request ids of Rust and HTTP callers.
+    BAD_ATOMIC = "E0530" Error "invalid atomic function";
 }
 
 /// Returns the error for two expressions in one `hosts` list that refer to the same host.

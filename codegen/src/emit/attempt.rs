@@ -32,24 +32,7 @@ impl BodyEmitter<'_> {
                 }
             );
         }
-        let mut arms = TokenStream::new();
-        if jumps.returns {
-            let leave = match self.attempt_around() {
-                None | Some(Attempt::Body) => quote!(return Ok(value)),
-                Some(_) => quote!(return Ok(Flow::Return(value))),
-            };
-            arms.extend(quote!(Ok(Flow::Return(value)) => #leave,));
-        }
-        for (label, is_break) in &jumps.labels {
-            let number = number(label.0);
-            if *is_break {
-                let leave = self.break_out(*label);
-                arms.extend(quote!(Ok(Flow::Break(#number)) => { #leave }));
-            } else {
-                let leave = self.continue_with(*label);
-                arms.extend(quote!(Ok(Flow::Continue(#number)) => { #leave }));
-            }
-        }
+        let arms = self.jump_arms(&jumps, |pattern| quote!(Ok(#pattern)));
         let result = self.ty(self.result);
         quote!(
             match attempt(|| -> Outcome<Flow<#result>> { #code }) {
@@ -58,6 +41,35 @@ impl BodyEmitter<'_> {
                 Err(raised) => { #catching }
             }
         )
+    }
+
+    /// Generates the arms of a `match` that perform the jumps out of a closure.
+    pub(super) fn jump_arms(
+        &mut self,
+        jumps: &Jumps,
+        wrap: fn(TokenStream) -> TokenStream,
+    ) -> TokenStream {
+        let mut arms = TokenStream::new();
+        if jumps.returns {
+            let leave = match self.attempt_around() {
+                None | Some(Attempt::Body) => quote!(return Ok(value)),
+                Some(_) => quote!(return Ok(Flow::Return(value))),
+            };
+            let pattern = wrap(quote!(Flow::Return(value)));
+            arms.extend(quote!(#pattern => #leave,));
+        }
+        for (label, is_break) in &jumps.labels {
+            let number = number(label.0);
+            let (pattern, leave) = match is_break {
+                true => (wrap(quote!(Flow::Break(#number))), self.break_out(*label)),
+                false => (
+                    wrap(quote!(Flow::Continue(#number))),
+                    self.continue_with(*label),
+                ),
+            };
+            arms.extend(quote!(#pattern => { #leave }));
+        }
+        arms
     }
 
     fn catches(&mut self, catches: &[Catch]) -> TokenStream {
@@ -87,14 +99,14 @@ impl BodyEmitter<'_> {
 
 /// The `return`, `break` and `continue` statements that leave the body of a `try`.
 #[derive(Default)]
-struct Jumps {
-    returns: bool,
+pub(super) struct Jumps {
+    pub returns: bool,
     /// Jump targets outside the body, each with `true` for `break` and `false` for `continue`.
     labels: Vec<(Label, bool)>,
 }
 
 impl Jumps {
-    fn of(block: &Block) -> Jumps {
+    pub fn of(block: &Block) -> Jumps {
         let mut jumps = Jumps::default();
         let mut inside = Vec::new();
         jumps.look(block, &mut inside);
@@ -155,6 +167,7 @@ pub(super) fn for_each_block(stmt: &Stmt, each: &mut dyn FnMut(Option<Label>, &B
                 each(Some(*label), &case.body);
             }
         }
+        StmtKind::Atomic { body, .. } => each(None, body),
         StmtKind::Try { body, catches } => {
             each(None, body);
             for catch in catches {

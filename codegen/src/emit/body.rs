@@ -38,6 +38,8 @@ pub(super) struct BodyEmitter<'a> {
     pub moves: BTreeSet<super::moves::Mention>,
     /// The references through which the body only accesses attributes.
     pub narrowed: BTreeSet<LocalId>,
+    /// In an atomic block or function, the number of `scopes` that lie outside its statements.
+    pub atomic: Option<usize>,
 }
 
 /// A construct that `break`, `continue` or `return` can leave.
@@ -94,6 +96,7 @@ impl<'a> BodyEmitter<'a> {
             views: BTreeMap::new(),
             moves: BTreeSet::new(),
             narrowed: BTreeSet::new(),
+            atomic: None,
         }
     }
 

@@ -172,10 +172,13 @@ impl Emitter<'_> {
         let served = (method.is_public && class.may_be_server).then(|| {
             let pattern = values(&names);
             let constant = self.method_call(id);
+            let guard = (method.is_called_by_blocks)
+                .then(|| quote!(cmsl_runtime::object::atomic::refuse_local_object(cx)?;));
             quote! {
                 if let Some(server) = this.server()? {
                     return call(server, Self::#constant, #pattern, cx);
                 }
+                #guard
             }
         });
         let derived = self

@@ -95,7 +95,7 @@ impl BodyEmitter<'_> {
             None | Some(Attempt::Body) => self.result_of(value),
             Some(Attempt::Crossed | Attempt::Straight) => {
                 let value = match value {
-                    Some(value) => self.owned(value).value(),
+                    Some(value) => self.returned_value(value).value(),
                     None => quote!(()),
                 };
                 quote!(Ok(Flow::Return(#value)))

@@ -13,7 +13,7 @@ use quote::quote;
 use super::Emitter;
 use super::literal::{number, string};
 use super::service::Raises;
-use crate::ir::{ClassId, ClassKind, Exposed, Gateway, Program, Type};
+use crate::ir::{CallTarget, ClassId, ClassKind, Exposed, FunctionId, Gateway, Program, Type};
 use json::Json;
 pub use openapi::openapi;
 
@@ -93,6 +93,19 @@ impl Emitter<'_> {
                 .chain(classes)
                 .chain(own)
         });
+        let raises = Raises::of(program);
+        let types = types.chain(gateway.functions.iter().flat_map(|&(id, _)| {
+            let target = CallTarget::Function(id);
+            let parameters = program.parameters_of(target).map(|it| it.1);
+            let classes = raises.of_target(target).map(Type::Class);
+            parameters
+                .chain(classes)
+                .chain([program.function(id).result])
+        }));
+        let functions = gateway
+            .functions
+            .iter()
+            .map(|it| self.exposed_function(it.0, it.1));
         let stores = program
             .own_classes()
             .filter(|&id| program.class(id).is_blob_store);
@@ -110,6 +123,7 @@ impl Emitter<'_> {
                 program: &#root PROGRAM,
                 code: &#root CODE,
                 methods: &[#(#methods),*],
+                functions: &[#(#functions),*],
                 classes: &[#(#classes),*],
                 stores: &[#(#stores),*],
                 origins: &[#(#origins),*],
@@ -155,6 +169,32 @@ impl Emitter<'_> {
                 is_anonymous: #is_anonymous,
             }
         }
+    }
+
+    fn exposed_function(&self, id: FunctionId, is_anonymous: bool) -> TokenStream {
+        let (program, function) = (self.program, self.program.function(id));
+        let name = string(&program.qualified(&function.name, function.module));
+        let result = string(&program.stored_type(function.result, None));
+        let parameters = program
+            .parameters_of(CallTarget::Function(id))
+            .map(|(name, ty)| {
+                let (name, ty) = (string(name), string(&program.stored_type(ty, None)));
+                quote!((#name, #ty, None))
+            });
+        let description = self.atomic_description(id);
+        quote! {(
+            cmsl_gateway::Method {
+                class: "",
+                name: #name,
+                number: 0,
+                parameters: &[#(#parameters),*],
+                result: #result,
+                waits: false,
+                allows_get: false,
+                is_anonymous: #is_anonymous,
+            },
+            #description,
+        )}
     }
 
     fn exposed_class(&self, id: ClassId) -> TokenStream {

@@ -63,7 +63,10 @@ impl Emitter<'_> {
         let source = string(&program.class_name(id));
         let table = self.in_table(Some(id));
         let obstacle = class.key_obstacle.iter().map(|why| string(why));
-        quote!(ClassInfo::of::<Self>(#source)#table #lists #(.without_keys(#obstacle))*)
+        let exemption = class
+            .waits_for_no_lock
+            .then(|| quote!(.waiting_for_no_lock()));
+        quote!(ClassInfo::of::<Self>(#source)#table #lists #(.without_keys(#obstacle))* #exemption)
     }
 
     /// Returns the former names of a class, declared with `was`, as string literals.

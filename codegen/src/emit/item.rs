@@ -209,8 +209,15 @@ impl Emitter<'_> {
         let mut body = BodyEmitter::new(self, function.module, &function.body, function.result);
         let docs = documentation(&function.documentation);
         let name = self.names.function(id);
-        let (parameters, result) = (body.parameters(), body.ty(function.result));
-        let code = super::contract::function_code(&mut body, function);
+        let result = body.ty(function.result);
+        let code = match function.is_atomic {
+            true => body.atomic_function(function),
+            false => super::contract::function_code(&mut body, function),
+        };
+        let parameters = match function.is_atomic {
+            true => body.parameters_read_by(&code),
+            false => body.parameters(),
+        };
         let cx = cx_of(&code);
         quote! {
             #docs

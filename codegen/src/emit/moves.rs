@@ -101,6 +101,7 @@ impl Survey {
                 let locals = value.iter().map(|(value, _)| value).chain([local]);
                 self.declared.extend(locals.map(|local| (*local, nesting)));
             }
+            StmtKind::Atomic { .. } => nesting.closure = self.statement,
             StmtKind::Try { body, catches } => {
                 let closure = self.statement;
                 self.block(body, Nesting { closure, ..nesting });

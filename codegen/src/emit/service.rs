@@ -7,6 +7,7 @@
 
 mod client;
 mod errors;
+mod functions;
 mod raises;
 mod types;
 
@@ -20,12 +21,15 @@ use super::client::unique;
 use super::embed::begin;
 use super::external::elsewhere;
 use super::literal::documentation;
-use super::name::ident;
+use super::name::{camel, ident, snake};
 use super::print::InvalidRust;
 use super::{Emitter, on_large_stack};
-use crate::ir::{ClassId, EnumId, Program};
+use crate::ir::{CallTarget, ClassId, EnumId, FunctionId, Program, Type};
 pub(super) use raises::Raises;
 pub use raises::raised_by_servers;
+
+/// The names of the functions that a module has or imports, whatever its program.
+const FUNCTIONS: [&str; 5] = ["host", "cluster", "host_if_asked", "gateway", "openapi"];
 
 /// The traits that the generated structs and enums derive.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -55,6 +59,8 @@ struct Service<'a> {
     classes: Vec<Ident>,
     /// The name of the error enum for each server class.
     errors: BTreeMap<ClassId, Ident>,
+    /// The atomic functions, each with its name and that of its error enum.
+    functions: Vec<(FunctionId, Ident, Ident)>,
 }
 
 /// Generates the program as the module `name`, which must be included at the root of a crate.
@@ -106,6 +112,16 @@ fn module_text(
         printer.items(service.client(id));
         printer.items(service.error_enum(id));
         service.passed_by(id, &mut passed);
+    }
+    for (id, name, errors) in service.functions.iter().filter(|it| service.can_call(it.0)) {
+        printer.items(service.function(*id, name, errors));
+        let target = CallTarget::Function(*id);
+        let types = program.parameters_of(target).map(|it| it.1);
+        let types = types.chain(service.raises.of_target(target).map(Type::Class));
+        service.add_passed(
+            types.chain([program.function(*id).result]).collect(),
+            &mut passed,
+        );
     }
     for id in passed {
         printer.items(service.structure(id));
@@ -179,7 +195,14 @@ impl<'a> Service<'a> {
             classes[id.index()] = take(&format!("{name}Client"));
             errors.insert(id, take(&format!("{name}Error")));
         }
+        let mut functions = FUNCTIONS.map(str::to_owned).to_vec();
+        let functions = Vec::from_iter(functions::atomic_functions(program).map(|id| {
+            let own = &program.function(id).name;
+            let name = ident(&unique(&snake(own), &mut functions));
+            (id, name, take(&format!("{}Error", camel(own))))
+        }));
         Self {
+            functions,
             emitter,
             program,
             raises: Raises::of(program),

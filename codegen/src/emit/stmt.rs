@@ -74,6 +74,7 @@ impl BodyEmitter<'_> {
             StmtKind::Continue(label) => self.continue_with(*label),
             StmtKind::Return(value) => self.leave(value.as_ref()),
             StmtKind::Try { body, catches } => self.attempt(body, catches),
+            StmtKind::Atomic { restore, body } => self.atomic(restore, body),
             StmtKind::Throw(object) => {
                 let raised = self.thrown(object);
                 quote!(return Err(#raised);)
@@ -129,7 +130,9 @@ impl BodyEmitter<'_> {
         if let ExprKind::Step(op, place) = &expr.kind {
             return self.step_stmt(*op, place);
         }
-        let code = self.owned(expr);
+        let code = self
+            .call_without_trial(expr, false)
+            .unwrap_or_else(|| self.owned(expr));
         let is_fallible = code.is_fallible();
         let tokens = code.value();
         let is_call = matches!(
@@ -187,7 +190,12 @@ impl BodyEmitter<'_> {
             let name = &self.locals[id.index()];
             return quote!(Ok(#name));
         }
-        self.owned(value).outcome()
+        self.returned_value(value).outcome()
+    }
+
+    pub(super) fn returned_value(&mut self, value: &Expr) -> super::code::Code {
+        self.call_without_trial(value, true)
+            .unwrap_or_else(|| self.owned(value))
     }
 
     pub(super) fn thrown(&mut self, object: &Expr) -> TokenStream {

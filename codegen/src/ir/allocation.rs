@@ -100,7 +100,7 @@ impl Program {
         let of_one = |stmt: &Stmt| {
             // Catching an exception of the runtime or of a server creates its object.
             let mut most = match stmt.kind {
-                StmtKind::Try { .. } => Allocation::Bounded,
+                StmtKind::Try { .. } | StmtKind::Atomic { .. } => Allocation::Bounded,
                 _ => Allocation::None,
             };
             stmt.expressions(&mut |expr| most = most.max(self.allocation_of(expr)));

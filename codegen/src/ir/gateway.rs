@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 
 use super::items::ClassKind;
 use super::program::Program;
-use super::types::{ClassId, FieldId, MethodId, Type};
+use super::types::{ClassId, FieldId, FunctionId, MethodId, Type};
 
 /// The `[gateway]` section of `cmsl.toml`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GatewaySettings {
-    /// Classes, `CLASS.METHOD`, and `blobs/STORE`.
+    /// Classes, `CLASS.METHOD`, atomic functions, and `blobs/STORE`.
     pub expose: Vec<String>,
     /// The exposed classes and methods that need no token.
     pub anonymous: Vec<String>,
@@ -42,6 +42,8 @@ impl Default for GatewaySettings {
 pub struct Gateway {
     pub settings: GatewaySettings,
     pub methods: Vec<Exposed>,
+    /// The atomic functions, each with whether it needs no token.
+    pub functions: Vec<(FunctionId, bool)>,
     /// The names of the blob stores under `/blobs`. `*` stands for all.
     pub stores: Vec<String>,
 }
@@ -96,7 +98,11 @@ impl Program {
 
     /// Returns the names and types of a method's parameters.
     pub fn parameters(&self, id: MethodId) -> impl Iterator<Item = (&str, Type)> {
-        let body = &self.method(id).body;
+        self.parameters_of(super::CallTarget::Method(id))
+    }
+
+    pub fn parameters_of(&self, target: super::CallTarget) -> impl Iterator<Item = (&str, Type)> {
+        let body = self.body_of(target);
         let parameters = body.locals.iter().take(body.parameters);
         parameters.map(|it| (it.name.as_str(), it.ty))
     }

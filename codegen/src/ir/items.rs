@@ -167,6 +167,8 @@ pub struct Class {
     pub is_created_as_server: bool,
     /// Whether the program creates keyed servers of this class, or names the type `keyed<C>`.
     pub is_keyed: bool,
+    /// Whether `calls_servers` is set only because of constructors, `new_token` or `delete this`.
+    pub waits_for_no_lock: bool,
     /// The constructors with which the program creates keyed servers of this class.
     pub key_constructors: BTreeSet<ConstructorId>,
     /// For a server class, the reason why it cannot have keys, if there is one.
@@ -287,6 +289,8 @@ pub struct Body {
     pub block: Block,
     /// Whether the body may call itself, directly or indirectly.
     pub recurses: bool,
+    /// Whether an atomic block may run the body at its caller, or the body is that of an atomic function.
+    pub runs_in_blocks: bool,
     /// For a method, it includes the overrides. It is computed after optimisation.
     pub allocation: super::Allocation,
 }
@@ -316,6 +320,8 @@ pub struct Method {
     pub overrides: Option<MethodId>,
     /// Whether a subclass overrides the method, so that calls need dynamic dispatch.
     pub is_overridden: bool,
+    /// Whether an atomic block may call the method in a server.
+    pub is_called_by_blocks: bool,
     /// Whether the object's invariants are checked when the method returns.
     pub checks_invariants: bool,
     /// Whether the method has `when`. Its condition is the last of `pre`, because a local call cannot
@@ -380,6 +386,7 @@ pub struct Function {
     /// Whether the function is declared as `extern` and implemented in Rust. The block is then
     /// empty.
     pub is_external: bool,
+    pub is_atomic: bool,
     /// Preconditions. They can use the parameters.
     pub pre: Vec<Condition>,
     /// Postconditions. They can use the final values of the parameters.

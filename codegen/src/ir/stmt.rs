@@ -201,6 +201,11 @@ pub enum StmtKind {
         /// Tried in order. Never empty.
         catches: Vec<Catch>,
     },
+    /// An atomic block. Each attempt runs `restore`, which resets the variables that `body` changes.
+    Atomic {
+        restore: Block,
+        body: Block,
+    },
     Throw(Expr),
     /// `throw;` rethrows the exception that the innermost `catch` is handling.
     Rethrow,

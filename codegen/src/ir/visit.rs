@@ -179,6 +179,7 @@ macro_rules! walkers {
                     | StmtKind::Break(_)
                     | StmtKind::Continue(_)
                     | StmtKind::Try { .. }
+                    | StmtKind::Atomic { .. }
                     | StmtKind::Rethrow => {}
                 }
             }
@@ -202,6 +203,10 @@ macro_rules! walkers {
                         for case in cases {
                             each(& $($mutable)? case.body);
                         }
+                    }
+                    StmtKind::Atomic { restore, body } => {
+                        each(restore);
+                        each(body);
                     }
                     StmtKind::Try { body, catches } => {
                         each(body);

@@ -369,6 +369,8 @@ impl<'a> Lower<'_, 'a> {
             let Some(function) = function else { continue };
             self.scope = scope;
             self.bind_parameters(function);
+            self.facts.atomic = function.atomic.or(self.facts.atomic);
+            self.facts.effects.calls_servers |= function.atomic.is_some();
             for contract in &function.contracts {
                 let condition = self.contract(&contract.condition);
                 match contract.kind {

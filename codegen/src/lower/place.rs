@@ -112,6 +112,7 @@ impl Lower<'_, '_> {
     fn note_write(&mut self, root: &PlaceRoot, span: cmsl_parser::Span) {
         match root {
             PlaceRoot::Local(id) => {
+                self.changed_locals.push(*id);
                 if let Some(local) = self.locals.get_mut(id.index()) {
                     local.is_mutable = true;
                     local.is_used = true;

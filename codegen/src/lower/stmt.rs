@@ -97,6 +97,7 @@ impl<'a> Lower<'_, 'a> {
             },
             ast::StmtKind::Return(value) => (self.return_value(value.as_ref(), span), false),
             ast::StmtKind::Try { body, catches } => self.try_catch(body, catches),
+            ast::StmtKind::Atomic(body) => self.atomic(body, span),
             ast::StmtKind::Throw(value) => (self.throw(value.as_ref(), span), false),
             ast::StmtKind::Assert(condition) => {
                 let text = self.checker.text(condition.span);

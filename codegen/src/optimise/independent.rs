@@ -135,6 +135,7 @@ fn unconditional_call(stmt: &Stmt) -> Result<&Expr, Obstacle> {
         None => {
             let message = match stmt.kind {
                 StmtKind::Try { .. } => "the call is inside a `try`",
+                StmtKind::Atomic { .. } => "the call is inside an atomic block",
                 StmtKind::If { .. } | StmtKind::Switch { .. } => "the call is conditional",
                 StmtKind::Return(_) | StmtKind::Throw(_) => "this statement exits the loop",
                 _ => "the call is inside an inner loop",

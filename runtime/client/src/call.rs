@@ -5,6 +5,7 @@
 //! The replication protocol carries the whole call as opaque bytes. The leader that executes the
 //! call therefore has the chain, no matter which host first accepted the request.
 
+pub mod atomic;
 pub mod directory;
 mod first;
 pub mod keyed;
@@ -78,7 +79,7 @@ pub const NEVER: u8 = 2;
 pub const RESULT: u8 = 2;
 
 /// Whether `number` is one of the reserved method numbers from `SETTLE` to `REFUSE`, concerns a
-/// queued call, deletes a key, or sets the budget for request ids.
+/// queued call, deletes a key, is a step of an atomic block, or sets the budget for request ids.
 pub fn is_reserved_method(number: u64) -> bool {
     (REFUSE..=SETTLE).contains(&number)
         || [
@@ -86,6 +87,7 @@ pub fn is_reserved_method(number: u64) -> bool {
             queued::AWAIT,
             queued::DROP_TIMERS,
             keyed::DELETE_KEY,
+            atomic::STEP,
             SET_REQUEST_IDS,
         ]
         .contains(&number)

@@ -471,6 +471,8 @@ pub enum ToPeer<'a> {
     FindCalls(ServerId, Search),
     /// The answer to `FindCalls`, from all of the sender's replicas.
     FoundCalls(ServerId, Search, Vec<CallRange>),
+    /// For the leader of this server. A follower passes it on if the flag is set. Needs cluster version 4.
+    Block(ServerId, Box<crate::call::atomic::Message>, bool),
 }
 
 /// The periodic message in which a host reports its own state to all other hosts.
@@ -559,6 +561,9 @@ impl<'a> ToPeer<'a> {
             Self::Blocked(methods) => tagged!(to, 11, &methods),
             Self::FindCalls(server, search) => tagged!(to, 12, &server, &search),
             Self::FoundCalls(server, search, found) => tagged!(to, 13, &server, &search, &found),
+            Self::Block(server, message, may_forward) => {
+                tagged!(to, 15, &server, &message, &may_forward)
+            }
         }
     }
 
@@ -605,6 +610,7 @@ impl<'a> ToPeer<'a> {
             11 => Self::Blocked(from.value()?),
             12 => Self::FindCalls(from.value()?, from.value()?),
             13 => Self::FoundCalls(from.value()?, from.value()?, from.value()?),
+            15 => Self::Block(from.value()?, from.value()?, from.value()?),
             14 => Self::Rest {
                 server: from.value()?,
                 token: from.value()?,

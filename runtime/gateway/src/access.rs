@@ -54,6 +54,15 @@ impl Caller {
         Err(Problem::new(problem::FORBIDDEN, detail))
     }
 
+    pub fn check_function(&self, name: &str) -> Result<(), Problem> {
+        let token = self.token()?;
+        let detail = || format!("the token {} does not permit /{name}", token.name);
+        match token.rights.covers_function(name) {
+            true => Ok(()),
+            false => Err(Problem::new(problem::FORBIDDEN, detail())),
+        }
+    }
+
     pub fn check_write(&self) -> Result<(), Problem> {
         match self.token()? {
             token if token.rights.is_read_only => Err(Problem::new(

@@ -1,12 +1,15 @@
 //! The tables in which the compiler describes what a program exposes. Types are in the syntax of
 //! `cmsl_runtime::schema::Type`.
 
+use cmsl_runtime::object::atomic::AtomicFunction;
 use cmsl_runtime::object::{Code, Program};
 
 pub struct Api {
     pub program: &'static Program,
     pub code: &'static Code,
     pub methods: &'static [Method],
+    /// The exposed atomic functions. Each is described like a method without a class and a number.
+    pub functions: &'static [(Method, &'static AtomicFunction)],
     /// The exposed classes, and all classes that occur in the JSON of their methods.
     pub classes: &'static [Class],
     /// The names of the blob stores under `/blobs`. `*` stands for all.

@@ -93,6 +93,12 @@ pub struct Method {
     pub result: Type,
 }
 
+pub struct Function {
+    /// Its `class` has no meaning.
+    pub method: Method,
+    pub code: &'static cmsl_runtime::object::atomic::AtomicFunction,
+}
+
 /// Returns a type as a signature has it.
 pub fn without_enum_values(ty: &str) -> String {
     String::from_iter(ty.split('}').filter_map(|it| it.split(" {").next()))
@@ -103,6 +109,7 @@ pub struct Model {
     /// The indices of the classes, by their current and former names.
     indices: BTreeMap<&'static str, usize>,
     methods: BTreeMap<&'static str, BTreeMap<&'static str, Method>>,
+    pub functions: BTreeMap<&'static str, Function>,
 }
 
 impl Model {
@@ -124,6 +131,7 @@ impl Model {
             classes: Vec::new(),
             indices: names.collect(),
             methods: BTreeMap::new(),
+            functions: BTreeMap::new(),
         };
         let valid = "the compiler writes valid types";
         for (index, (about, (info, definition))) in api.classes.iter().zip(infos).enumerate() {
@@ -138,22 +146,36 @@ impl Model {
             });
         }
         for about in api.methods {
-            let ty = |text| model.parse_type(text).expect(valid);
-            let method = Method {
-                about,
-                class: model
-                    .index(about.class)
-                    .expect("exposed classes are described"),
-                parameters: about.parameters.iter().map(|it| ty(it.1)).collect(),
-                result: ty(about.result),
-            };
+            let class = model
+                .index(about.class)
+                .expect("exposed classes are described");
+            let method = model.method(about, class);
             model
                 .methods
                 .entry(about.class)
                 .or_default()
                 .insert(about.name, method);
         }
+        for (about, code) in api.functions {
+            let method = model.method(about, 0);
+            model
+                .functions
+                .insert(about.name, Function { method, code });
+        }
         model
+    }
+
+    fn method(&self, about: &'static api::Method, class: usize) -> Method {
+        let ty = |text| {
+            self.parse_type(text)
+                .expect("the compiler writes valid types")
+        };
+        Method {
+            about,
+            class,
+            parameters: about.parameters.iter().map(|it| ty(it.1)).collect(),
+            result: ty(about.result),
+        }
     }
 
     pub fn index(&self, class: &str) -> Option<usize> {
@@ -204,7 +226,8 @@ impl Model {
     /// Returns the type that a signature names, if this program knows the classes and enumerations in it.
     pub fn result_type(&self, text: &str) -> Option<Type> {
         // A signature omits the values of enumerations, which the results of this program's methods list.
-        let mut results = self.methods().map(|it| it.about.result);
+        let functions = self.functions.values().map(|it| &it.method);
+        let mut results = self.methods().chain(functions).map(|it| it.about.result);
         let own = results.find(|it| without_enum_values(it) == text);
         let ty = schema::Type::parse(own.unwrap_or(text))?;
         self.convert(&ty)

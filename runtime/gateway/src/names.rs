@@ -19,6 +19,8 @@ const BLOBS_MAX: usize = 1000;
 pub struct Names<'a> {
     gateway: &'a Gateway,
     caller: &'a Caller,
+    /// Whether the caller's token must cover the servers in the arguments.
+    checks_servers: bool,
     /// Whether the host has caught up with the directory since the conversion started.
     is_current: bool,
     wants_directory: bool,
@@ -32,10 +34,19 @@ impl<'a> Names<'a> {
         Self {
             gateway,
             caller,
+            checks_servers: true,
             is_current: false,
             wants_directory: false,
             numbers: BTreeMap::new(),
             names: BTreeMap::new(),
+        }
+    }
+
+    /// Admits all servers, because the right to call an atomic function covers its calls.
+    pub fn of_any_server(self) -> Self {
+        Self {
+            checks_servers: false,
+            ..self
         }
     }
 
@@ -110,8 +121,9 @@ impl<'a> Names<'a> {
 
     /// Returns a server in an argument, and its class.
     pub fn server(&mut self, class: usize, name: &str) -> Result<(Found, usize), Problem> {
-        self.caller
-            .check(&[self.gateway.model.classes[class].about.name, name])?;
+        if self.checks_servers {
+            (self.caller).check(&[self.gateway.model.classes[class].about.name, name])?;
+        }
         self.find(class, name)
     }
 

@@ -2,6 +2,7 @@
 
 pub mod blobs;
 mod calls;
+mod functions;
 mod headers;
 mod pages;
 
@@ -52,8 +53,16 @@ pub fn routes(gateway: Arc<Gateway>, docs: Docs) -> Router {
         Problem::new(problem::NOT_FOUND, detail)
     };
     let origins = gateway.api.origins;
-    let router = pages::routes(docs)
-        .method_not_allowed_fallback(async || not_allowed("GET, HEAD"))
+    let mut router =
+        pages::routes(docs).method_not_allowed_fallback(async || not_allowed("GET, HEAD"));
+    for &name in gateway.model.functions.keys() {
+        let call = async move |State(gateway): State<Arc<Gateway>>, request: Request| {
+            let answer = functions::answer(&gateway, &gateway.model.functions[name], request);
+            counted(&gateway, answer.await)
+        };
+        router = router.route(&format!("/{name}"), any(call));
+    }
+    let router = router
         .route("/{class}/{server}/{method}", any(call))
         .route("/{class}/{server}/{key}/{method}", any(keyed_call))
         .route("/blobs/{store}/{*name}", any(blob))

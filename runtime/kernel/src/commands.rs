@@ -10,6 +10,7 @@ mod blob;
 mod byzantine;
 pub mod compact;
 mod configure;
+mod decide;
 mod delete;
 mod discard;
 mod error;
@@ -40,6 +41,7 @@ use cmsl_base::identity::{JoinState, Secret};
 use cmsl_client::contact::Contact;
 use cmsl_storage::{Folder, NodeIdentity};
 pub use configure::{Configure, Introduced, configure, first_configuration};
+pub use decide::{Decision, decide};
 pub use delete::delete;
 pub use discard::obstacles_to_removal;
 pub use discard::{Discard, discard};
@@ -147,6 +149,8 @@ pub enum Command {
     Rebalance(Vec<String>, Box<Contact>),
     /// Set the budget for request ids of the server with this name, class or id, in MiB.
     RequestIds(String, u64, Box<Contact>),
+    /// Commit or abort the prepared blocks of a home that is lost.
+    Decide(Decision, Box<Contact>),
     /// List or change the tokens of the HTTP gateway.
     Token(TokenCommand, Box<Contact>),
     /// Store, fetch, list or remove blobs.
@@ -302,6 +306,18 @@ fn convert(program: &str, matches: &ArgMatches) -> Result<Command, String> {
         "delete" => {
             let server = positional(matches, "SERVER")?.to_owned();
             Command::Delete(server, cluster(matches)?, confirmation(matches))
+        }
+        "decide" => {
+            let text = positional(matches, "HOME")?;
+            let home = text
+                .parse()
+                .map_err(|_| format!("{text}: not the number of a server"))?;
+            let decision = Decision {
+                home: cmsl_base::identity::ServerId(home),
+                commits: positional(matches, "DECISION")? == "commit",
+                confirmation: confirmation(matches),
+            };
+            Command::Decide(decision, cluster(matches)?)
         }
         "tolerance" => Command::Tolerance(tolerance_options(matches)?, cluster(matches)?),
         "rebalance" => {

@@ -12,6 +12,7 @@
 mod affinity;
 mod byzantine;
 mod catalogue;
+mod homes;
 mod index;
 mod keyed;
 mod members;
@@ -28,6 +29,7 @@ pub use affinity::{Affinity, Array, Layout};
 pub use byzantine::Roster;
 pub(crate) use byzantine::privilege;
 pub use catalogue::{Catalogue, Change, Entry};
+pub use homes::Coordination;
 pub use members::{Member, Members, Moves, PendingMove};
 pub(crate) use moves::NUMBERED_MOVES;
 pub use placement::{HostLoad, PlacementRequest, TooFewHosts, place};
@@ -175,13 +177,9 @@ impl Directory {
                     None => (DirectoryReply::Found(found), nothing),
                 }
             }
-            DirectoryCall::Delete(servers) => (
-                DirectoryReply::Deleted,
-                Change {
-                    end: self.live.with_all_partitions(servers),
-                    ..Change::default()
-                },
-            ),
+            DirectoryCall::Delete(servers) => (DirectoryReply::Deleted, self.delete(servers, None)),
+            DirectoryCall::Coordinate(server) => done(self.coordinate(*server)),
+            DirectoryCall::Drained(server) => done(self.drained(*server)),
             DirectoryCall::Invite {
                 name,
                 replaces,
@@ -412,6 +410,7 @@ fn entry(
         protocol: ProtocolRecord::first(spec, &placed),
         reads: spec.reads,
         affinity,
+        coordination: None,
     })
 }
 

@@ -12,6 +12,7 @@ mod backup;
 mod balance;
 mod balancing;
 mod blob_stores;
+mod blocks;
 pub mod bootstrap;
 mod byzantine;
 mod change_log;

@@ -10,6 +10,7 @@ mod agenda;
 mod background;
 mod backup;
 mod blank;
+mod blocks;
 mod cancellations;
 mod class;
 mod deadlocks;
@@ -42,6 +43,7 @@ mod work;
 pub(crate) use abandon::AbandonTarget;
 pub use background::{BackgroundTask, Done};
 use backup::Backups;
+pub(crate) use blocks::Outgoing as BlockMessage;
 pub(crate) use class::Class;
 use cmsl_base::sorted::SortedMap;
 use execution::Executions;
@@ -154,6 +156,7 @@ pub struct Replica {
     state: State,
     requests: Requests,
     attendant: agenda::Attendant,
+    blocks: Option<Box<blocks::Blocks>>,
     window: window::Window,
     local_reads: LocalReads,
     /// `None` unless clients contend at this replica.
@@ -195,6 +198,7 @@ impl Replica {
             state: State::new(service),
             requests: Requests::default(),
             attendant: agenda::Attendant::default(),
+            blocks: None,
             window: window::Window::default(),
             local_reads: LocalReads::default(),
             executions: Executions::new(connector),
@@ -250,6 +254,7 @@ impl Replica {
             }
         };
         let wake = self.quiet.rest.until.map_or(wake, |until| until.min(wake));
+        let wake = wake.min(self.blocks_wake());
         Slot { wake, activity }
     }
 

@@ -14,6 +14,7 @@
 //! ```
 
 mod ask;
+mod blocks;
 mod gather;
 mod health;
 mod json;

@@ -1,4 +1,5 @@
-//! The *agenda* of a server: its timers, its waiting calls, and the outcomes of calls that have waited.
+//! The *agenda* of a server: its timers, its waiting calls, the outcomes of calls that have waited, and the
+//! records and locks of atomic blocks.
 //!
 //! The agenda is part of the replicated state. A delta lists its [changes](Change), and a snapshot
 //! contains all of it. It takes no space in the state of a server that never used it.
@@ -7,6 +8,7 @@
 //! of them is a transaction with its own undo record in the heap.
 
 mod activity;
+mod blocks;
 mod encoding;
 mod notes;
 mod queues;
@@ -14,6 +16,8 @@ pub(crate) mod targets;
 mod timers;
 
 pub use activity::Activity;
+pub(crate) use blocks::BlockChange;
+pub use blocks::{Lock, Progress, Record};
 pub(crate) use encoding::{prefix_changes, split_changes};
 pub(crate) use notes::Notes;
 pub(crate) use queues::Queue;
@@ -95,6 +99,7 @@ pub(crate) enum Change {
     /// Cancels the timers of the key in `name`, and gives the outcome in `bytes` to its waiting calls other
     /// than the one with this `number`.
     DeleteKey(Arc<Entry>),
+    Block(BlockChange),
 }
 
 /// One version of an agenda. Cloning takes constant time.
@@ -123,6 +128,8 @@ pub struct Agenda {
     timer_bytes: usize,
     waiting_bytes: usize,
     outcome_bytes: usize,
+    /// `None` until the server has taken part in an atomic block with others.
+    blocks: Option<Arc<blocks::Blocks>>,
 }
 
 impl Agenda {
@@ -199,7 +206,7 @@ impl Agenda {
     }
 
     pub fn is_waiting(&self, number: u64) -> bool {
-        self.waiting.contains_key(&(0, number))
+        self.waiting.contains_key(&(0, number)) || self.is_undecided(number)
     }
 
     /// Whether a reply says that its call was queued, and the call has since been removed without running.
@@ -217,7 +224,16 @@ impl Agenda {
         self.timers.get(&(0, number))
     }
 
+    /// Skips the timers of locked keys.
     pub(crate) fn first_timer(&self) -> Option<&Arc<Entry>> {
+        if self.has_locks() {
+            let is_free = |it: &&Arc<Entry>| self.lock_on(Queue::of_call(&it.bytes)).is_none();
+            let mut timers = self.timers_by_due.values();
+            return self
+                .lock_on(Queue::ORDINARY)
+                .is_none()
+                .then(|| timers.find(is_free))?;
+        }
         self.timers_by_due.get_min().map(|(_, timer)| timer)
     }
 
@@ -300,6 +316,7 @@ impl Agenda {
             }
             Change::Rewind(now) => self.rewind(*now),
             Change::DeleteKey(deletion) => self.delete_key(deletion),
+            Change::Block(change) => self.apply_to_blocks(change),
         }
     }
 
@@ -318,6 +335,7 @@ impl Agenda {
     }
 
     fn finish(&mut self, outcome: &Arc<Entry>) {
+        self.decide(outcome.number, false);
         if let Some(call) = self.waiting.remove(&(0, outcome.number)) {
             self.waiting_bytes -= call.bytes.len();
             if let Some(position) = call.position_by_key() {
@@ -352,7 +370,23 @@ pub(crate) struct Agendas {
     changes: Vec<Change>,
 }
 
+/// A point within the current command, to which its agenda can return.
+pub(crate) struct Mark(Option<Arc<Agenda>>, usize);
+
 impl Agendas {
+    pub fn mark(&self) -> Mark {
+        Mark(self.live.clone(), self.changes.len())
+    }
+
+    pub fn since(&self, mark: &Mark) -> &[Change] {
+        &self.changes[mark.1..]
+    }
+
+    pub fn return_to(&mut self, mark: &Mark) {
+        self.live.clone_from(&mark.0);
+        self.changes.truncate(mark.1);
+    }
+
     pub fn restored(agenda: Option<Agenda>) -> Self {
         let agenda = agenda.map(Arc::new);
         Self {

@@ -271,6 +271,11 @@ pub fn exhausted(why: &str) -> Vec<u8> {
     described(Predefined::ResourceExhausted, why)
 }
 
+/// Encodes a reply that raises `bad_cast`.
+pub fn bad_cast(why: &str) -> Vec<u8> {
+    described(Predefined::BadCast, why)
+}
+
 /// Encodes a reply that raises `reentrant_call`.
 pub fn reentrant(why: &str) -> Vec<u8> {
     described(Predefined::ReentrantCall, why)

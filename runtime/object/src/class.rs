@@ -168,6 +168,8 @@ pub struct ClassInfo {
     pub host_functions: &'static [&'static str],
     /// For a server class, the reason why its servers cannot be keyed. Empty if they can.
     pub key_obstacle: &'static str,
+    /// For a server class that needs a connector, whether that is only for `new_token` and `delete this`.
+    pub waits_for_no_lock: bool,
 }
 
 impl ClassInfo {
@@ -191,6 +193,7 @@ impl ClassInfo {
             callees: &[],
             host_functions: &[],
             key_obstacle: "",
+            waits_for_no_lock: false,
         }
     }
 
@@ -203,6 +206,14 @@ impl ClassInfo {
     pub const fn with_host_functions(self, host_functions: &'static [&'static str]) -> ClassInfo {
         ClassInfo {
             host_functions,
+            ..self
+        }
+    }
+
+    #[must_use]
+    pub const fn waiting_for_no_lock(self) -> ClassInfo {
+        ClassInfo {
+            waits_for_no_lock: true,
             ..self
         }
     }

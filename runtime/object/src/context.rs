@@ -57,6 +57,9 @@ pub struct Context<S: ?Sized = dyn Store> {
     /// Whether the running command follows the rules of cluster version 4 for timers and waiting calls.
     pub(crate) has_current_agenda: bool,
     pub(crate) timers: super::agenda::Pending,
+    pub(crate) atomic: super::atomic::Running,
+    /// In a method that an atomic block has called: the seed of `new_token ()`, and the number of tokens so far.
+    block_tokens: Option<(u128, u64)>,
     pub(crate) heap: Heap<S>,
 }
 
@@ -78,6 +81,8 @@ impl<S: Store + Default> Context<S> {
             is_legacy_call: false,
             has_current_agenda: false,
             timers: super::agenda::Pending::default(),
+            atomic: super::atomic::Running::default(),
+            block_tokens: None,
         }
     }
 }
@@ -133,6 +138,24 @@ impl Context {
         self.heap.set_server(served);
         self.random = environment.seed;
         self.stack = Stack::begin();
+        self.block_tokens = None;
+    }
+
+    /// Gives a method that an atomic block calls the same inputs in its trial and in its certification.
+    pub(crate) fn enter_block(&mut self, now: i64, seed: u128) {
+        (self.now, self.connector) = (Some(now), None);
+        self.random = super::atomic::derived(seed, 0) as u64;
+        self.block_tokens = Some((seed, 0));
+    }
+
+    pub(crate) fn next_block_token(&mut self) -> Option<u128> {
+        let (seed, count) = self.block_tokens.as_mut()?;
+        *count += 1;
+        Some(super::atomic::derived(*seed, *count))
+    }
+
+    pub(crate) fn seed_random(&mut self, seed: u64) {
+        self.random = seed;
     }
 
     /// Sets the connector for a further method of the command.

@@ -12,6 +12,7 @@
 //! | [`command`] | Undo records, and the delta of a command |
 //! | [`load`] | Applying deltas and loading snapshots |
 //! | [`partition`] | The root of a partition of a keyed server |
+//! | [`images`] | The copies with which a prepared atomic block can be undone |
 //! | [`frozen`] | Snapshots and hashes of the committed state |
 //! | [`collector`] | Garbage collection of young objects, by the running code |
 //! | [`marking`] | Garbage collection of a server's state, on another thread |
@@ -30,6 +31,7 @@ mod command;
 mod frozen;
 mod growth;
 mod ids;
+mod images;
 mod load;
 mod marking;
 mod partition;
@@ -55,8 +57,10 @@ use super::warnings::Warnings;
 use crate::{EncodeError, limits};
 use cmsl_base::identity::ServerId;
 use cmsl_client::Passed;
+use cmsl_client::call::atomic::BlockId;
 use command::{Recording, Undo};
 use ids::Ids;
+use images::AllImages;
 use partition::Selected;
 use slots::Slots;
 use std::any::TypeId;
@@ -80,6 +84,9 @@ pub struct Heap<S: ?Sized = dyn Store> {
     /// by class number. Empty if the program has not been edited since.
     pub(crate) first: Arc<[Arc<Definition>]>,
     root: Option<Handle>,
+    images: AllImages,
+    /// The block for which transactions keep images.
+    preparing: Option<BlockId>,
     /// The object that holds the global variables of `main`.
     pub(crate) globals: Option<Handle>,
     /// In a partition, the key of the latest call.
@@ -197,6 +204,8 @@ impl<S: Store + Default> Heap<S> {
             classes,
             first: Arc::new([]),
             root: None,
+            images: AllImages::default(),
+            preparing: None,
             globals: None,
             selected: None,
             served_class: None,

@@ -32,6 +32,7 @@
 
 mod access;
 mod agenda;
+pub mod atomic;
 mod blob_store;
 mod call;
 mod cells;
@@ -78,10 +79,11 @@ mod unstarted;
 pub mod value;
 mod warnings;
 
-pub use agenda::WAITING_MAX;
 pub use agenda::{Activity, Agenda, CallTarget, after, cancel, every};
+pub use agenda::{Lock, Progress, Record, WAITING_MAX};
 pub use blob_store::{BLOB_STORE, DEFAULT_CONSTRUCTOR, blob_error_text, layout_of};
 pub use blob_store::{map_in, with_map};
+pub use call::bad_cast;
 pub use call::{Answer, Arguments, Call, Many, Parameters, ReplyHead, answer};
 pub use call::{decode_reply, decode_reply_with, exhausted, is_refusal, raised, reentrant};
 pub use cells::{Arrival, Cells};
@@ -126,6 +128,7 @@ pub use remote::{Keyed, Keys, find_keyed, start_keyed};
 pub use remote::{raise_call_error, running_server, start_encoded};
 pub use replies::ReplyUsage;
 pub use served::{Served, ServerObject};
+pub use server::blocks::LockEvents;
 pub use server::keep_second_copies;
 pub use server::waiting::ticks::timers_per_tick;
 use service::summary_of;

@@ -58,6 +58,14 @@ impl CallLimits {
         is_counted: true,
         limits_sleep: false,
     };
+
+    /// The limits for an attempt of an atomic function that runs for a Rust or HTTP caller.
+    pub const OF_FUNCTIONS: Self = Self {
+        memory_bytes: 256 << 20,
+        time: Some(Duration::from_secs(15)),
+        is_counted: false,
+        limits_sleep: false,
+    };
 }
 
 impl Default for CallLimits {

@@ -20,7 +20,7 @@ use super::exception::{Outcome, Predefined, Raised};
 use super::parameters::append_trailer;
 use super::reference::{Callee, Ref};
 use super::value::{Text, Value};
-use super::{checked_arguments, observe};
+use super::{atomic, checked_arguments, observe};
 use crate::graph::Encoder;
 use cmsl_client::world::Target;
 use cmsl_client::{CallError, Passed};
@@ -90,6 +90,9 @@ pub fn call<T: Value>(
     arguments: impl Arguments,
     cx: &mut Context,
 ) -> Outcome<T> {
+    if cx.atomic.is_active() {
+        return atomic::call_server(server, number, &arguments, atomic::Reply::Used, cx);
+    }
     let class = cx.heap().class_at(server.class);
     let (mut encoded, passed) = encode_call(class, number, server.key, &arguments, cx)?;
     let target = Target::Call(server.id);

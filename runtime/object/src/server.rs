@@ -6,6 +6,7 @@
 //! exception and changes nothing. A call may carry a *request id*, an idempotency key under which
 //! its reply is stored for retries.
 
+pub(crate) mod blocks;
 mod keys;
 mod repetitions;
 mod second_copy;
@@ -33,7 +34,9 @@ use super::{
     rules,
 };
 use crate::limits::{self, ABANDONED};
+use blocks::{DecidedReply, LockEvents};
 use cmsl_base::wire::Wire;
+use cmsl_client::call::atomic::is_of_block;
 use cmsl_client::call::keyed::split_partition_call;
 use cmsl_client::call::{RESET_CLOCK, ROLL_BACK, SET_REQUEST_IDS, is_read_only, read_only};
 use repetitions::Expected;
@@ -77,6 +80,8 @@ pub(crate) struct Replica {
     ignores_surplus: bool,
     writes: Writes,
     second_copy: Option<SecondCopy>,
+    lock_events: LockEvents,
+    decided_reply: Option<DecidedReply>,
 }
 
 impl Replica {
@@ -116,6 +121,8 @@ impl Replica {
             ignores_surplus: false,
             writes: Writes::Compared,
             second_copy: None,
+            lock_events: LockEvents::default(),
+            decided_reply: None,
         }
     }
 
@@ -260,6 +267,9 @@ impl Replica {
         // accept the call later.
         let id = id.filter(|_| !self.has_refused);
         let mut reply = id.map(|id| add_reply(&mut execution, id));
+        if let Some(decided) = self.decided_reply.take() {
+            reply = Some(decided.add_to(&mut execution));
+        }
         if let Some((partitions, _)) = split_partition_call(call)
             && reply.is_none()
             && execution.verdict == Verdict::Completed
@@ -311,6 +321,7 @@ impl Service for Replica {
             self.dispatch.context(),
         );
         self.has_survived_interrupt = false;
+        self.lock_events = LockEvents::default();
         let mut execution = self.execute_any(call, environment);
         self.check_command(&execution.delta);
         self.agendas.push();
@@ -334,6 +345,10 @@ impl Service for Replica {
         let execution = self.execute(call, environment);
         self.abandoned = None;
         execution
+    }
+
+    fn take_lock_events(&mut self) -> LockEvents {
+        std::mem::take(&mut self.lock_events)
     }
 
     fn has_waiting_methods(&self) -> bool {
@@ -463,6 +478,11 @@ impl Service for Replica {
         environment: &Environment,
     ) -> Result<CellAccess, Box<Execution>> {
         let (bytes, _) = parameters::split(observe::without_id(call));
+        if Call::parse(bytes).is_some_and(|it| is_of_block(it.number)) {
+            return Err(Box::new(Execution::raised(blocks::wrong_protocol(
+                self.class.name,
+            ))));
+        }
         self.heap_mut().start(None, Writes::Compared);
         let access = limits::within(environment.limits, || {
             let (Some(call), Ok(_)) = (Call::parse(bytes), self.cells) else {

@@ -77,6 +77,8 @@ pub struct Environment {
     pub server: ServerId,
     /// The plain server that has made the call under a grant, if one has.
     pub holder: Option<ServerId>,
+    /// Whether atomic blocks may call the server, as far as its protocol is concerned.
+    pub takes_blocks: bool,
     /// Whether the server has other replicas.
     pub is_replicated: bool,
     /// If all replicas execute the call, the cluster version under which it entered the log.
@@ -238,6 +240,11 @@ pub trait Service: Send {
         // Applying an empty delta always succeeds, and pushes the undo record.
         let _ = self.apply(&[]);
         Execution::raised(crate::raised(ABANDONED))
+    }
+
+    /// Returns what the latest execution has had to do with the locks of atomic blocks.
+    fn take_lock_events(&mut self) -> crate::LockEvents {
+        crate::LockEvents::default()
     }
 
     /// Whether the class has a method with `when`.

@@ -13,19 +13,27 @@ use ring::rand::{SecureRandom, SystemRandom};
 /// Byzantine server.
 #[track_caller]
 pub fn new_token(cx: &mut Context) -> Outcome<Text> {
-    let own = random_bits()?;
-    let bits = match cx.connector() {
-        Ok(connector) if connector.is_voted() => {
-            let why = "a server with model byzantine cannot use new_token: a faulty replica could choose the token";
-            return Err(Raised::predefined(Predefined::PreconditionFailed, why));
-        }
-        Ok(connector) => raise_call_error(connector.drawn(|| own))?,
-        Err(_) => own,
+    let bits = match cx.next_block_token() {
+        Some(bits) => bits,
+        None => drawn_bits(cx)?,
     };
     Ok(Text::from(format!("{bits:032x}")))
 }
 
-fn random_bits() -> Outcome<u128> {
+#[track_caller]
+pub(crate) fn drawn_bits(cx: &Context) -> Outcome<u128> {
+    let own = random_bits()?;
+    match cx.connector() {
+        Ok(connector) if connector.is_voted() => {
+            let why = "a server with model byzantine cannot use new_token: a faulty replica could choose the token";
+            Err(Raised::predefined(Predefined::PreconditionFailed, why))
+        }
+        Ok(connector) => raise_call_error(connector.drawn(|| own)),
+        Err(_) => Ok(own),
+    }
+}
+
+pub(crate) fn random_bits() -> Outcome<u128> {
     if let Some(world) = world::here() {
         return Ok(u128::from(world.random_bits()) << 64 | u128::from(world.random_bits()));
     }

@@ -560,6 +560,14 @@ impl Protocol for Executive {
         }
     }
 
+    fn park(&mut self, ticket: crate::Ticket, lock: u64) {
+        self.executor.park(ticket, lock);
+    }
+
+    fn unpark(&mut self, lock: u64) {
+        self.executor.unpark(lock);
+    }
+
     fn successors(&self) -> Vec<ReplicaId> {
         self.suitable_successors()
     }

@@ -85,6 +85,13 @@ pub trait Protocol: Any + Send {
     /// Refuses a request as [busy](crate::Refusal::Busy) if it is still queued, and can be taken out.
     fn refuse_if_queued(&mut self, _id: RequestId, _out: &mut Vec<Output>) {}
 
+    /// Announces that an execution has found a lock. Its result, which follows, is rolled back, and its
+    /// request waits in the queue while other sessions proceed. Only `executive` servers have locks.
+    fn park(&mut self, _ticket: crate::Ticket, _lock: u64) {}
+
+    /// Announces that the execution whose result follows has released a lock.
+    fn unpark(&mut self, _lock: u64) {}
+
     /// Returns the replicas that could lead as well as this one, if it is the leader. Only a protocol
     /// that handles [`Input::HandOverTo`] has any.
     fn successors(&self) -> Vec<ReplicaId> {

@@ -1,5 +1,6 @@
 //! An async method call: its options and its cancellation behaviour.
 
+use super::atomic::FunctionCall;
 use super::cluster::Cluster;
 use super::observe::{MethodName, Observed};
 use super::request::Request;
@@ -8,6 +9,7 @@ use cmsl_base::clock::Time;
 use cmsl_client::call::keyed::request_id_for;
 use cmsl_client::call::queued::Standing;
 use cmsl_client::{CallError, Reply};
+use cmsl_object::atomic::AtomicFunction;
 use cmsl_object::{Outcome, raise_call_error};
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -42,13 +44,12 @@ enum State {
 }
 
 impl<T, E> Call<T, E> {
-    pub(super) fn new<C: cmsl_object::Class>(
+    pub(super) fn new(
         cluster: Cluster,
-        method: &'static str,
+        (class, method): (&'static str, &'static str),
         request: Outcome<Request>,
         decode: Decode<T, E>,
     ) -> Self {
-        let class = C::INFO.name;
         Self {
             cluster,
             name: MethodName { class, method },
@@ -74,7 +75,8 @@ impl<T, E> Call<T, E> {
     /// arguments differ.
     ///
     /// A server remembers its latest ids and their replies, 80 MiB of them by default. Read-only
-    /// methods ignore the id. Each key of a keyed server has its own ids.
+    /// methods ignore the id. Each key of a keyed server has its own ids. The id of an atomic function is
+    /// stored by its first server argument.
     pub fn request_id(mut self, id: impl AsRef<[u8]>) -> Self {
         if let State::New(Ok(request)) = &mut self.state {
             let id = blake3::hash(id.as_ref()).as_bytes().first_chunk().copied();
@@ -93,6 +95,11 @@ impl<T, E> Future for Call<T, E> {
     fn poll(mut self: Pin<&mut Self>, task: &mut Context<'_>) -> Poll<Self::Output> {
         let reply = loop {
             match std::mem::replace(&mut self.state, State::Done) {
+                State::New(Ok(request)) if let Some(function) = request.function => {
+                    let running =
+                        super::atomic::run(self.cluster.clone(), of_function(function, request));
+                    self.state = State::Running(Box::pin(running));
+                }
                 State::New(Ok(request)) => {
                     let running = run(self.cluster.clone(), self.name, request);
                     self.state = State::Running(Box::pin(running));
@@ -109,6 +116,24 @@ impl<T, E> Future for Call<T, E> {
             }
         };
         Poll::Ready((self.decode)(reply, &self.cluster))
+    }
+}
+
+fn of_function(function: &'static AtomicFunction, request: Request) -> FunctionCall {
+    let fingerprint = || {
+        let (mut hasher, mut hash) = (blake3::Hasher::new(), [0; 8]);
+        hasher.update(format!("{} {}\0", function.result, function.name).as_bytes());
+        hasher
+            .update(&request.arguments)
+            .finalize_xof()
+            .fill(&mut hash);
+        u64::from_le_bytes(hash)
+    };
+    FunctionCall {
+        function,
+        request: request.id.map(|id| (id, fingerprint())),
+        arguments: request.arguments.into(),
+        timeout: request.timeout,
     }
 }
 

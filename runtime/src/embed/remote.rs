@@ -5,9 +5,11 @@ use super::cluster::Cluster;
 use super::convert::{Copying, FromValue, ToValue};
 use super::failure::Failure;
 use super::request::Request;
+use cmsl_base::identity::ServerId;
 use cmsl_client::call::REFRESH;
 use cmsl_client::call::keyed::check_key;
 use cmsl_client::{Passed, Reply};
+use cmsl_object::atomic::AtomicFunction;
 use cmsl_object::value::{Text, Value};
 use cmsl_object::{
     ARGUMENT_BYTES_MAX, Class, ClassInfo, Context, Encoder, Outcome, Predefined, Raised, Ref,
@@ -119,7 +121,12 @@ impl<C: Class> Remote<C> {
                 })
             },
         );
-        Call::new::<C>(self.cluster.clone(), name, request, decode::<V, T, E>)
+        Call::new(
+            self.cluster.clone(),
+            (C::INFO.name, name),
+            request,
+            decode::<V, T, E>,
+        )
     }
 
     /// Prepares a call after which reads see every change that was answered before it.
@@ -131,7 +138,12 @@ impl<C: Class> Remote<C> {
             Ok(_) => Ok(()),
             failed => decode::<(), (), E>(failed, cluster),
         };
-        Call::new::<C>(self.cluster.clone(), "refresh", request, decode)
+        Call::new(
+            self.cluster.clone(),
+            (C::INFO.name, "refresh"),
+            request,
+            decode,
+        )
     }
 
     /// Deletes the server, or the key.
@@ -144,6 +156,25 @@ impl<C: Class> Remote<C> {
         };
         self.cluster.run(job).await
     }
+}
+
+/// Prepares a call of an atomic function, whose result has the CMSL type `V`.
+pub fn call_function<V, T: FromValue<V>, E: Exceptions>(
+    cluster: &Cluster,
+    function: &'static AtomicFunction,
+    write: impl FnOnce(&mut Arguments<'_>) -> Outcome<()>,
+) -> Call<T, E> {
+    let request =
+        Arguments::encode(cluster, |_| None, 0, None, write).map(|(arguments, _)| Request {
+            function: Some(function),
+            ..Request::new(ServerId::DIRECTORY, 0, arguments)
+        });
+    Call::new(
+        cluster.clone(),
+        ("", function.name),
+        request,
+        decode::<V, T, E>,
+    )
 }
 
 fn decode<V, T: FromValue<V>, E: Exceptions>(

@@ -14,6 +14,8 @@ pub(super) struct Request {
     /// The key in the arguments, if the server is keyed.
     pub key: Option<Text>,
     pub method: u64,
+    /// The atomic function to run with the arguments, in place of a method of `server`.
+    pub function: Option<&'static cmsl_object::atomic::AtomicFunction>,
     pub arguments: Vec<u8>,
     pub passed: Passed,
     pub id: Option<[u8; 16]>,
@@ -31,6 +33,7 @@ impl Request {
             server,
             key: None,
             method,
+            function: None,
             arguments,
             passed: Passed::default(),
             id: None,

@@ -1,6 +1,7 @@
 //! The interface through which the crate `cmsl-gateway` reaches the cluster of its host: calls with
 //! encoded arguments, blob operations, and the status.
 
+pub use super::atomic::FunctionCall;
 use super::cluster::Cluster;
 use super::node::own_route;
 pub use super::observe::MethodName;
@@ -64,6 +65,14 @@ impl Upstream {
             ..Request::new(call.server, call.method, call.arguments)
         };
         super::call::run(self.cluster.clone(), call.name, request).await
+    }
+
+    /// Runs an atomic function.
+    ///
+    /// # Errors
+    /// If a server does not reply in time.
+    pub async fn call_function(&self, call: FunctionCall) -> Result<Reply, CallError> {
+        super::atomic::run(self.cluster.clone(), call).await
     }
 
     /// Waits until the host knows every server and token that the directory has now.

@@ -142,6 +142,10 @@ fn kernel(program: &'static Program, arguments: &[String]) -> i32 {
             let summary = commands::set_request_ids(&cluster, &server, mebibytes);
             finish("kernel request-ids", summary.map(line))
         }
+        Command::Decide(decision, cluster) => finish(
+            "kernel decide",
+            commands::decide(&cluster, decision).map(line),
+        ),
         Command::Token(command, cluster) => {
             let print = |list: String| match &command.secret {
                 Some(text) => secret(format!("{text}\n")),

@@ -275,6 +275,9 @@ impl<'a> Builder<'a> {
     fn head(&mut self, pair: Pair<'a>) -> Function {
         let head = self.span(pair);
         let mut parts = pair.parts();
+        let atomic = parts
+            .optional(Rule::atomic_word)
+            .map(|word| self.span(word));
         let first = parts.required();
         let (result, name) = if parts.peek() == Some(Rule::path) {
             (Some(self.result(first)), parts.required())
@@ -287,6 +290,7 @@ impl<'a> Builder<'a> {
             parameters.push(self.parameter(parameter));
         }
         let mut function = Function {
+            atomic,
             result,
             name,
             parameters,

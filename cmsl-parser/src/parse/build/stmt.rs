@@ -29,6 +29,7 @@ impl<'a> Builder<'a> {
             Rule::for_in => self.for_in(pair),
             Rule::for_loop => self.for_loop(pair),
             Rule::switch_statement => self.switch(pair),
+            Rule::atomic_statement => StmtKind::Atomic(self.block(pair.parts().required())),
             Rule::try_statement => self.try_statement(pair),
             Rule::empty => StmtKind::Empty,
             Rule::break_statement => StmtKind::Break,

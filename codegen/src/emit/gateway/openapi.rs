@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 use super::json::{Json, object};
 use super::schemas::{Key, Schemas, Use, any_of, described, paragraph, record, typed, unique};
 use super::{Operation, operations};
-use crate::ir::{ClassId, Gateway, PredefinedClass, Program, Protocol};
+use crate::ir::{
+    CallTarget, ClassId, FunctionId, Gateway, PredefinedClass, Program, Protocol, Type,
+};
 
 const ABOUT: &str = "After status 429, 5xx or no response, repeat the request with the same `Idempotency-Key`, at any \
                      host. The method then runs only once. Every other status is final.";
@@ -89,6 +91,13 @@ pub fn openapi(program: &Program, name: &str) -> Option<String> {
             paths.push(document.path(operation, Target::Key));
         }
     }
+    let raises = (!gateway.functions.is_empty()).then(|| super::Raises::of(program));
+    for &(id, is_anonymous) in &gateway.functions {
+        let exceptions = raises
+            .iter()
+            .flat_map(|it| it.of_target(CallTarget::Function(id)));
+        paths.push(document.function(id, is_anonymous, exceptions.collect()));
+    }
     let classes: BTreeSet<ClassId> = gateway.methods.iter().map(|it| it.class).collect();
     let tag = |id| {
         described(
@@ -97,6 +106,7 @@ pub fn openapi(program: &Program, name: &str) -> Option<String> {
         )
     };
     let mut tags: Vec<Json> = classes.into_iter().map(tag).collect();
+    tags.extend(raises.map(|_| object!("name" => "functions")));
     if !gateway.stores.is_empty() {
         paths.push(("/blobs/{store}/{name}".to_owned(), document.blobs(gateway)));
         tags.push(object!("name" => "blobs"));
@@ -148,6 +158,17 @@ fn responses(own: Vec<(u16, Json)>, without: &[u16]) -> Json {
 fn parameter(name: &str, place: &str, about: &str, schema: Json) -> Json {
     object!("name" => name, "in" => place, "description" => about, "schema" => schema)
         .with("required", (place == "path").then(|| Json::word(true)))
+}
+
+fn idempotency_key(is_required: bool) -> Json {
+    let schema = object!("type" => "string", "pattern" => "^[!#-~]{1,255}$");
+    let about = "A new value, such as a UUID, for each call.";
+    parameter("Idempotency-Key", "header", about, schema)
+        .with("required", Some(Json::word(is_required)))
+}
+
+fn optional_token() -> Json {
+    Json::array([object!(), object!("token" => Json::Array(Vec::new()))])
 }
 
 fn name_in_path(name: &str, about: &str) -> Json {
@@ -239,14 +260,7 @@ impl Document<'_> {
             let is_register =
                 family.any(|id| program.class(id).protocols.contains(&Protocol::Register));
             about.extend(is_register.then(|| REGISTER.to_owned()));
-            let schema = object!("type" => "string", "pattern" => "^[!#-~]{1,255}$");
-            let key = parameter(
-                "Idempotency-Key",
-                "header",
-                "A new value, such as a UUID, for each call.",
-                schema,
-            );
-            parameters.push(key.with("required", Some(Json::word(!is_register))));
+            parameters.push(idempotency_key(!is_register));
         }
         if operation.waits {
             about.extend(
@@ -259,28 +273,7 @@ impl Document<'_> {
                 "`wait=N` waits for up to N seconds, at most 300, instead of 25.",
             ));
         }
-        let mut problems: Vec<Json> = operation
-            .exceptions
-            .iter()
-            .map(|&id| self.exception(id))
-            .collect();
-        problems.push(self.problem());
-        let raised = "The method raised an exception, or the key belongs to another call. The server is unchanged.";
-        let own = vec![
-            (
-                200,
-                response(
-                    "The result.",
-                    "application/json",
-                    self.schemas.of(method.result, Use::Result),
-                ),
-            ),
-            (
-                422,
-                response(raised, "application/problem+json", any_of(problems)),
-            ),
-        ];
-        let security = Json::array([object!(), object!("token" => Json::Array(Vec::new()))]);
+        let own = self.outcomes(method.result, &operation.exceptions);
         object! {
             "operationId" => unique(id, &mut self.ids),
             "tags" => Json::array([program.class_name(exposed.class)]),
@@ -289,9 +282,64 @@ impl Document<'_> {
             "description",
             (!about.is_empty()).then(|| about.join("\n\n")),
         )
-        .with("security", exposed.is_anonymous.then_some(security))
+        .with("security", exposed.is_anonymous.then(optional_token))
         .with("parameters", Some(Json::Array(parameters)))
         .with("responses", Some(responses(own, &[416])))
+    }
+
+    /// Returns the responses with the statuses 200 and 422.
+    fn outcomes(&mut self, result: Type, exceptions: &[ClassId]) -> Vec<(u16, Json)> {
+        let mut problems = Vec::from_iter(exceptions.iter().map(|&id| self.exception(id)));
+        problems.push(self.problem());
+        let raised = "The method raised an exception, or the key belongs to another call. The server is unchanged.";
+        let result = self.schemas.of(result, Use::Result);
+        vec![
+            (200, response("The result.", "application/json", result)),
+            (
+                422,
+                response(raised, "application/problem+json", any_of(problems)),
+            ),
+        ]
+    }
+
+    fn function(
+        &mut self,
+        id: FunctionId,
+        is_anonymous: bool,
+        exceptions: Vec<ClassId>,
+    ) -> (String, Json) {
+        let (program, function) = (self.program, self.program.function(id));
+        let name = program.qualified(&function.name, function.module);
+        let parameters = program.parameters_of(CallTarget::Function(id));
+        let members = parameters.map(|(name, ty)| (name, self.schemas.of(ty, Use::Argument), true));
+        let members = record(Vec::from_iter(members), Use::Argument);
+        let schema = self.schemas.define(
+            Key::Other(format!("{name} function")),
+            &format!("{name}_arguments"),
+            members,
+        );
+        let content = object!("application/json" => object!("schema" => schema));
+        let mut about = Vec::from_iter(paragraph(&function.documentation));
+        about.extend(
+            function
+                .pre
+                .iter()
+                .map(|it| format!("Requires `{}`.", it.text)),
+        );
+        let own = self.outcomes(function.result, &exceptions);
+        let post = object! {
+            "operationId" => unique(&name, &mut self.ids),
+            "tags" => Json::array(["functions"]),
+            "parameters" => Json::array([idempotency_key(true)]),
+            "requestBody" => object!("required" => Json::word(true), "content" => content),
+            "responses" => responses(own, &[416]),
+        }
+        .with(
+            "description",
+            (!about.is_empty()).then(|| about.join("\n\n")),
+        )
+        .with("security", is_anonymous.then(optional_token));
+        (format!("/{name}"), object!("post" => post))
     }
 
     fn problem(&mut self) -> Json {

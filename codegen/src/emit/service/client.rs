@@ -17,14 +17,14 @@ const LOCALS: [&str; 3] = ["cluster", "server_name", "arguments"];
 
 /// The parameters of a client function.
 #[derive(Default)]
-struct Parameters {
+pub(super) struct Parameters {
     /// The lifetime parameter for borrowed objects, if there are any.
-    generics: TokenStream,
-    declared: Vec<TokenStream>,
+    pub generics: TokenStream,
+    pub declared: Vec<TokenStream>,
     /// The closure that encodes the arguments.
-    write: TokenStream,
+    pub write: TokenStream,
     /// The arguments as written in the documentation example.
-    shown: Vec<String>,
+    pub shown: Vec<String>,
 }
 
 impl Service<'_> {
@@ -48,13 +48,13 @@ impl Service<'_> {
         constructors
     }
 
-    fn takes_plain(&self, body: &Body) -> bool {
+    pub(super) fn takes_plain(&self, body: &Body) -> bool {
         let mut parameters = body.locals.iter().take(body.parameters);
         parameters.all(|local| self.is_passed(local.ty))
     }
 
     /// Whether a parameter or result of this type has a Rust equivalent.
-    fn is_passed(&self, ty: Type) -> bool {
+    pub(super) fn is_passed(&self, ty: Type) -> bool {
         let at = |id| self.program.types.at(id);
         match ty {
             Type::Blob | Type::Keyed(_) => true,
@@ -225,14 +225,8 @@ impl Service<'_> {
         let (name, errors) = (ident(&unique(&name, taken)), &self.errors[&class]);
         let example = format!("client.{name}({})", shown.join(", "));
         let about = self.about_method(id, &example, errors, variants);
-        let (value, owned) = (
-            self.emitter.ty(method.result, elsewhere()),
-            self.owned(method.result),
-        );
-        let result = match method.result {
-            Type::Class(_) | Type::Keyed(_) => quote!(Option<#owned>),
-            _ => owned,
-        };
+        let value = self.emitter.ty(method.result, elsewhere());
+        let result = self.result(method.result);
         let owner = self.emitter.class_path(method.class, elsewhere());
         let (call, source) = (self.emitter.method_call(id), string(&method.name));
         quote! {
@@ -240,6 +234,14 @@ impl Service<'_> {
             pub fn #name #generics(&self #(, #declared)*) -> Call<#result, #errors> {
                 self.remote.call::<#value, _, _>(#source, #owner::#call, #write)
             }
+        }
+    }
+
+    pub(super) fn result(&self, ty: Type) -> TokenStream {
+        let owned = self.owned(ty);
+        match ty {
+            Type::Class(_) | Type::Keyed(_) => quote!(Option<#owned>),
+            _ => owned,
         }
     }
 
@@ -281,7 +283,7 @@ impl Service<'_> {
         documentation(text.trim_start().lines())
     }
 
-    fn parameters(&self, body: &Body) -> Parameters {
+    pub(super) fn parameters(&self, body: &Body) -> Parameters {
         let (mut all, mut pushed) = (Parameters::default(), TokenStream::new());
         let mut taken = LOCALS.map(str::to_owned).to_vec();
         for local in body.locals.iter().take(body.parameters) {

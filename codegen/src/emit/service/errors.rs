@@ -19,7 +19,10 @@ impl Service<'_> {
     /// variant names. Derived classes come before their bases.
     pub(super) fn variants(&self, class: ClassId) -> Vec<(ClassId, Ident)> {
         let methods = self.methods(class).into_iter();
-        let raised: BTreeSet<ClassId> = methods.flat_map(|id| self.raises.by(id)).collect();
+        self.variants_of(methods.flat_map(|id| self.raises.by(id)).collect())
+    }
+
+    pub(super) fn variants_of(&self, raised: BTreeSet<ClassId>) -> Vec<(ClassId, Ident)> {
         // Of the four fixed variants, only `Other` can clash with a class. The other three are
         // named after predefined classes, so no class of the program gets their names.
         let mut taken = vec!["Other".to_owned()];
@@ -35,12 +38,23 @@ impl Service<'_> {
     }
 
     pub(super) fn error_enum(&self, class: ClassId) -> TokenStream {
-        let name = &self.errors[&class];
-        let client = &self.classes[class.index()];
-        let about = documentation([format!("The error of a call through a [`{client}`].")]);
+        let about = format!(
+            "The error of a call through a [`{}`].",
+            self.classes[class.index()]
+        );
+        self.errors_with(&self.errors[&class], &about, &self.variants(class))
+    }
+
+    pub(super) fn errors_with(
+        &self,
+        name: &Ident,
+        about: &str,
+        variants: &[(ClassId, Ident)],
+    ) -> TokenStream {
+        let about = documentation([about]);
         let (mut declared, mut caught, mut shown) =
             (TokenStream::new(), TokenStream::new(), TokenStream::new());
-        for (id, variant) in &self.variants(class) {
+        for (id, variant) in variants {
             let (class, data) = (self.program.class(*id), &self.classes[id.index()]);
             let (docs, source) = (documentation(&class.documentation), string(&class.name));
             declared.extend(quote!(#docs #variant(#data),));

@@ -48,6 +48,14 @@ pub fn raised_by_servers(program: &Program) -> BTreeSet<ClassId> {
 }
 
 impl Raises {
+    pub(in crate::emit) fn of_target(&self, target: CallTarget) -> impl Iterator<Item = ClassId> {
+        self.classes
+            .get(&Some(target))
+            .into_iter()
+            .flatten()
+            .copied()
+    }
+
     pub(in crate::emit) fn of(program: &Program) -> Self {
         let mut all = Self::default();
         all.open.extend(program.targets());

@@ -48,6 +48,11 @@ impl Service<'_> {
         let mut open: Vec<Type> = parameters.map(|local| local.ty).collect();
         open.extend(methods.map(|method| method.result));
         open.extend(self.variants(class).iter().map(|(id, _)| Type::Class(*id)));
+        self.add_passed(open, passed);
+    }
+
+    /// Adds the classes of the objects that values of these types can contain.
+    pub(super) fn add_passed(&self, mut open: Vec<Type>, passed: &mut BTreeSet<ClassId>) {
         while let Some(ty) = open.pop() {
             open.extend(self.program.types.element(ty));
             if let Type::Class(id) = ty

@@ -183,6 +183,10 @@ pub enum DirectoryCall {
     Activate(u16),
     /// Lists or changes the tokens of the HTTP gateway. `Remove` revokes one.
     Token(TokenCall),
+    /// Notes that a server is about to be the home of atomic blocks with participants. From cluster version 4.
+    Coordinate(ServerId),
+    /// Completes the deletion of such a server, which has no more blocks or is lost. From cluster version 4.
+    Drained(ServerId),
 }
 
 impl DirectoryCall {
@@ -308,6 +312,8 @@ wire_enum!(DirectoryCall, 1, "directory call" {
     24 => MoveEnded { server, number, hosts },
     25 => DiscardMoved,
     26 => CreatePlain { spec, owner, creator, hosts },
+    27 => Coordinate(server),
+    28 => Drained(server),
 });
 
 wire_enum!(DirectoryReply, 1, "directory reply" {

@@ -50,6 +50,8 @@ pub enum Standing {
     Orphaned,
     /// The call has left the queue, and its outcome is no longer stored.
     Forgotten,
+    /// An attempt of an atomic block has changed nothing, and may be repeated.
+    Conflict,
 }
 
 impl Standing {
@@ -58,6 +60,7 @@ impl Standing {
     const WITHDRAWN: u8 = 0x71;
     const ORPHANED: u8 = 0x72;
     const FORGOTTEN: u8 = 0x73;
+    const CONFLICT: u8 = 0x75;
 
     pub fn of(reply: &[u8]) -> Option<Self> {
         Some(match *reply {
@@ -67,6 +70,7 @@ impl Standing {
             [Self::WITHDRAWN] => Self::Withdrawn,
             [Self::ORPHANED] => Self::Orphaned,
             [Self::FORGOTTEN] => Self::Forgotten,
+            [Self::CONFLICT] => Self::Conflict,
             _ => return None,
         })
     }
@@ -77,6 +81,7 @@ impl Standing {
             Self::Withdrawn => vec![Self::WITHDRAWN],
             Self::Orphaned => vec![Self::ORPHANED],
             Self::Forgotten => vec![Self::FORGOTTEN],
+            Self::Conflict => vec![Self::CONFLICT],
         }
     }
 }

@@ -3,6 +3,7 @@
 use super::nested::is_nested;
 use super::session::Kind;
 use super::{CallError, Client, Passed, Reply, ServerSpec, Ticket};
+use crate::call::atomic::TRIAL_AT_LEADER;
 use crate::call::directory::{Admission, DirectoryCall, DirectoryReply};
 use crate::call::keyed::Partitions;
 use crate::call::{CONTEND, Call, REFRESH, is_read_only};
@@ -169,7 +170,7 @@ impl Client {
         // A Byzantine cluster orders reads like writes.
         let kind = if !is_read_only(method) || self.voting.is_some() {
             Kind::Change
-        } else if method == REFRESH || !self.chain.is_empty() {
+        } else if matches!(method, REFRESH | TRIAL_AT_LEADER) || !self.chain.is_empty() {
             Kind::LatestRead
         } else {
             Kind::Read
@@ -210,6 +211,13 @@ impl Client {
             CallError::OutcomeUnknown { why, .. } => CallError::ServerFailed(why),
             error => error,
         })
+    }
+
+    /// Whether a server may have yet to execute an earlier call of this client. In a method, the answer is the
+    /// same in every replay.
+    #[must_use]
+    pub fn may_have_open_calls(&self, server: ServerId) -> bool {
+        self.nested.is_some() || self.session.has_open_calls(server)
     }
 
     pub(super) fn submit(

@@ -43,7 +43,7 @@ impl Client {
             }
             Ok(Some((_, Ok(reply)))) => match Standing::of(&reply.body) {
                 None => Settled::Executed(reply.clone()),
-                Some(Standing::Withdrawn) => Settled::Never,
+                Some(Standing::Withdrawn | Standing::Conflict) => Settled::Never,
                 Some(_) => Settled::UnderWay,
             },
             _ => Settled::UnderWay,

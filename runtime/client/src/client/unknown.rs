@@ -164,6 +164,7 @@ impl Client {
         Ok(match outcome {
             // The commit of a write to a blob was executed, but the write did not take effect.
             Ok(reply) if !reply.raised && crate::blob::is_rejection(&reply.body) => Settled::Never,
+            Ok(reply) if Standing::of(&reply.body) == Some(Standing::Conflict) => Settled::Never,
             Ok(reply) => {
                 self.session
                     .common

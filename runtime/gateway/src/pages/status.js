@@ -38,6 +38,7 @@ import { byId, element, load } from "./page.js";
  * @property {string[]} missing
  * @property {Replica[]} replicas
  * @property {string | null} blocked
+ * @property {string[]} overdue_locks
  * @property {string[]} timer_problems
  * @property {boolean} state_lost
  *
@@ -97,7 +98,8 @@ function tolerance(server) {
 }
 
 /** @type {(server: Server) => "good" | "weak" | "bad"} */
-const health = (server) => (server.blocked || server.timer_problems.length > 0 ? "bad" : tolerance(server));
+const health = (server) =>
+  server.blocked || server.overdue_locks.length + server.timer_problems.length > 0 ? "bad" : tolerance(server);
 
 /** @type {(server: Server) => Content[]} */
 function serverState(server) {
@@ -108,7 +110,7 @@ function serverState(server) {
   ]);
   const word = server.blocked && server.state === "available" ? "blocked" : server.state.replace("_", " ");
   const loss = server.state_lost && "It was not durable, and has lost its state. Delete it with `kernel delete`.";
-  const problems = [loss, server.blocked, ...server.timer_problems, ...notes];
+  const problems = [loss, server.blocked, ...server.overdue_locks, ...server.timer_problems, ...notes];
   return [span(word === "available" ? "good" : "bad", word), ...problems.map((note) => note && small("weak", note))];
 }
 
@@ -170,6 +172,7 @@ function show(status) {
     ...finding(hosts.filter((it) => !it.alive).length, "bad", "hosts down"),
     ...finding(servers.filter((it) => tolerance(it) === "bad").length, "bad", "servers unavailable"),
     ...finding(servers.filter((it) => it.blocked).length, "bad", "servers blocked"),
+    ...finding(servers.filter((it) => it.overdue_locks.length > 0).length, "bad", "servers with overdue locks"),
     ...finding(servers.filter((it) => it.timer_problems.length > 0).length, "bad", "servers with failing timers"),
     ...finding(servers.filter((it) => tolerance(it) === "weak").length, "weak", "servers with less tolerance"),
   ];

@@ -31,7 +31,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 /// Time limit of a call, not counting the wait for its `when` condition.
-const CALL_TIMEOUT: Duration = Duration::from_secs(15);
+pub(super) const CALL_TIMEOUT: Duration = Duration::from_secs(15);
 const WAIT_SECONDS: u64 = 25;
 const WAIT_SECONDS_MAX: u64 = 300;
 const DEADLOCK_DETAIL: &str = "the method was rolled back to break a deadlock, and may succeed with a new \
@@ -285,13 +285,13 @@ async fn send(
 
 /// The types of results that do not name their own, as far as they are known.
 #[derive(Clone, Copy)]
-struct ResultTypes<'a> {
-    plain: Option<&'a Type>,
+pub(super) struct ResultTypes<'a> {
+    pub plain: Option<&'a Type>,
     /// For a result that the server marks as stored under cluster version 3.
-    untyped: Option<&'a Type>,
+    pub untyped: Option<&'a Type>,
 }
 
-async fn respond(
+pub(super) async fn respond(
     gateway: &Gateway,
     caller: &Caller,
     [class, _, name]: [&str; 3],
@@ -324,11 +324,12 @@ async fn respond(
         .await
         .map_err(unsent)?;
 
+    let dot = if class.is_empty() { "" } else { "." };
     let log = |line: String| {
-        gateway
-            .upstream
-            .host
-            .log(Level::Warning, &format!("gateway: {class}.{name} {line}"))
+        gateway.upstream.host.log(
+            Level::Warning,
+            &format!("gateway: {class}{dot}{name} {line}"),
+        )
     };
     match outcome {
         Ok(Outcome::Result(mut json)) => {

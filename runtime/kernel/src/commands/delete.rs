@@ -2,8 +2,10 @@
 
 use crate::commands::CommandError;
 use crate::commands::rollback::Confirmation;
-use cmsl_base::identity::ServerId;
+use cmsl_base::identity::{KEYED_VERSION, ServerId};
+use cmsl_client::call::directory::DirectoryCall;
 use cmsl_client::contact::Contact;
+use cmsl_net::status::Availability;
 
 use crate::commands::polling::{named, status_of};
 
@@ -36,5 +38,17 @@ pub fn delete(
     }
     let deleted = cluster.connector().with(|client| client.delete(&[server]));
     deleted.map_err(CommandError::Call)?;
+    // The home of atomic blocks normally finishes them first.
+    let partitions = status.with_all_partitions(view).into_iter();
+    let lost = partitions.filter(|it| it.availability == Availability::Unavailable);
+    for lost in lost
+        .filter(|_| status.byzantine.is_none() && status.cluster_version() >= Some(KEYED_VERSION))
+    {
+        let call = DirectoryCall::Drained(lost.about.server);
+        let told = cluster
+            .connector()
+            .with(|client| client.tell_directory(&call));
+        told.map_err(CommandError::Call)?;
+    }
     Ok(format!("deleted {title} ({servers})"))
 }

@@ -75,7 +75,7 @@ pub(super) fn kernel() -> Command {
         .arg(with_parent())
         .subcommands([init(), run(), invite(), join(), remove(), status()])
         .subcommands([backup(), rescue(), verify(), restore(), delete(), probe()])
-        .subcommands([tolerance(), rebalance(), request_ids()])
+        .subcommands([tolerance(), rebalance(), request_ids(), decide()])
         .subcommands([keys(), rotate(), finalize()])
         .subcommand(super::tokens::subcommand())
         .subcommand(super::blob::subcommand())
@@ -398,6 +398,21 @@ fn request_ids() -> Command {
     let help = "The budget, 80 by default. An id takes 46 bytes, plus its reply";
     cluster_command("request-ids", about, form)
         .args([server(), Arg::new("MIB").required(true).help(help)])
+}
+
+fn decide() -> Command {
+    let about = "Commit or abort the atomic blocks of a server that is lost for good";
+    let form =
+        "BIN kernel decide HOME (commit | abort) (--data FOLDER | --cluster CLUSTER) [--yes]";
+    let home = "The number of the lost server, which `status` shows beside the locks";
+    cluster_command("decide", about, form).args([
+        Arg::new("HOME").required(true).help(home),
+        (Arg::new("DECISION")
+            .required(true)
+            .value_parser(["commit", "abort"]))
+        .help("What becomes of the changes that the blocks have made to other servers"),
+        switch("yes", "Decide. Without this, only name the locked servers"),
+    ])
 }
 
 fn keys() -> Command {

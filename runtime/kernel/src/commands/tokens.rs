@@ -65,7 +65,7 @@ pub(super) fn convert(matches: &ArgMatches) -> Result<TokenCommand, String> {
     if let Some(wrong) = patterns.iter().find(|it| !TokenRights::is_pattern(it)) {
         return Err(format!(
             "--allow {wrong}: expected CLASS/NAME/METHOD, such as 'stock/berlin/*' or 'stock/*', or \
-             `status` or '*'"
+             /FUNCTION, `status` or '*'"
         ));
     }
     let file = value(matches, "from-file");

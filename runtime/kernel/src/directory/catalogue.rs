@@ -6,7 +6,7 @@
 
 use super::index::Index;
 use super::members::{Members, Moves};
-use super::{Affinity, ClusterVersion, Roster};
+use super::{Affinity, ClusterVersion, Coordination, Roster};
 use crate::replication::{Policy, Properties, ProtocolRecord};
 use cmsl_base::identity::{HostId, PublicKey, Reads, Replication, ServerId};
 use cmsl_base::replication::Quorum;
@@ -39,11 +39,15 @@ pub struct Entry {
     pub reads: Reads,
     /// `None` if the server must not move for balance, because an earlier release has created it.
     pub affinity: Option<Affinity>,
+    /// `None` until the server is the home of an atomic block with participants.
+    pub coordination: Option<Coordination>,
 }
 
-/// Set in the flags byte of an encoded [`Entry`] if `durable` is true. The next four bits hold
+/// Set in the flags byte of an encoded [`Entry`] if `durable` is true. The next three bits hold
 /// the protocol.
 const DURABLE: u8 = 1;
+/// Set in the flags byte if the entry ends with a [`Coordination`].
+const HAS_COORDINATION: u8 = 1 << 4;
 /// Set in the flags byte for a server of a Byzantine cluster that was declared with another model.
 const OTHER_MODEL: u8 = 1 << 5;
 /// Set in the flags byte if an affinity follows the entry.
@@ -344,12 +348,14 @@ impl Wire for Entry {
         to.i32(self.priority);
         let flags = (u8::from(self.durable) * DURABLE) | self.reads.flag(READS_ANY);
         let flags = flags | (u8::from(self.affinity.is_some()) * HAS_AFFINITY);
+        let flags = flags | (u8::from(self.coordination.is_some()) * HAS_COORDINATION);
         let has_other_model = self.protocol.is_promoted() || self.creator().is_some();
         let flags = flags | (u8::from(has_other_model) * OTHER_MODEL);
         to.u8(flags | (self.protocol.kind().tag() << 1));
         self.hosts.write(to);
         self.policy().write(to);
         self.affinity.iter().for_each(|affinity| affinity.write(to));
+        self.coordination.iter().for_each(|it| it.write(to));
     }
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
         let id: ServerId = from.value()?;
@@ -374,7 +380,7 @@ impl Wire for Entry {
             hosts: from.value()?,
             reads: Reads::from_flag(flags & READS_ANY),
             protocol: match Replication::from_tag(
-                (flags & !(READS_ANY | HAS_AFFINITY | OTHER_MODEL)) >> 1,
+                (flags & !(READS_ANY | HAS_AFFINITY | OTHER_MODEL | HAS_COORDINATION)) >> 1,
             ) {
                 Some(kind) if flags & OTHER_MODEL != 0 => {
                     ProtocolRecord::read_other_model(kind, from)?
@@ -383,6 +389,9 @@ impl Wire for Entry {
                 None => return Err(WireError::BadValue("a server's flags")),
             },
             affinity: (flags & HAS_AFFINITY != 0)
+                .then(|| from.value())
+                .transpose()?,
+            coordination: (flags & HAS_COORDINATION != 0)
                 .then(|| from.value())
                 .transpose()?,
         })

@@ -521,6 +521,7 @@ mod tests {
                 protocol: Default::default(),
                 reads: cmsl_base::identity::Reads::Latest,
                 affinity: None,
+                coordination: None,
             })
         };
         let mut before = Catalogue::default();

@@ -13,10 +13,11 @@ use crate::host::redirect::Asked;
 use crate::monitoring::metrics::Metrics;
 use crate::replica::{AbandonTarget, ClientId, ReadCounts, Replica, SignedRequest, TurnCounts};
 use cmsl_base::clock::Time;
-use cmsl_base::identity::{PublicKey, Replication, ServerId};
+use cmsl_base::identity::{KEYED_VERSION, PublicKey, Replication, ServerId};
 use cmsl_base::sorted::{Sort, SortedMap};
 use cmsl_base::wire::Wire;
 use cmsl_client::call::Call;
+use cmsl_client::call::atomic::{STEP, is_of_block};
 use cmsl_client::call::queued::{AWAIT, ORPHAN, WITHDRAW};
 use cmsl_client::message::{Refusal, ServerRequest, ToClient, ToKernel};
 use cmsl_net::status::{Health, HostStatus, ReplicaStatus, ServerStatus, StoreStatus, WriteTimes};
@@ -283,11 +284,12 @@ impl Host {
 
     /// Returns the response to a request that no local replica can accept, or `None` if one can.
     pub(super) fn not_here(&self, request: ServerRequest, call: &[u8]) -> Option<ToClient> {
-        let (reenters, is_under_way) = match Call::decode(call) {
+        let (reenters, is_under_way, method) = match Call::decode(call) {
             // A request about a waiting call starts no method, and its sender may be one that has to finish.
             Ok(call) => (
                 call.chain.contains(&request.server),
                 !call.chain.is_empty() || [AWAIT, ORPHAN, WITHDRAW].contains(&call.method()),
+                call.method(),
             ),
             Err(_) => {
                 return Some(ToClient::Refused {
@@ -302,13 +304,21 @@ impl Host {
                 why: Refusal::Reentrant,
             });
         }
+        let is_deleted = |it: &Replica| it.entry.is_deleted() && ![AWAIT, STEP].contains(&method);
+        if self.replicas.get(&request.server).is_some_and(is_deleted) {
+            let why = Refusal::Deleted;
+            return Some(ToClient::Refused { request, why });
+        }
         if !self.has_room_for_request(request.server) {
             return Some(ToClient::Unknown { request });
         }
         // Until the clocks of the other hosts are known, a method could read a local clock that is
         // far ahead.
         let is_early = !self.time.clocks.are_known() && request.server != ServerId::DIRECTORY;
-        if is_early || self.drains(request.server, is_under_way) {
+        let awaits_version = is_of_block(method)
+            && self.upgrade.active < KEYED_VERSION
+            && self.shared().expected_version >= KEYED_VERSION;
+        if is_early || awaits_version || self.drains(request.server, is_under_way) {
             return Some(ToClient::Redirect {
                 request,
                 leader: None,

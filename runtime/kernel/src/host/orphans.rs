@@ -177,6 +177,7 @@ mod tests {
                 protocol: Default::default(),
                 reads: cmsl_base::identity::Reads::Latest,
                 affinity: None,
+                coordination: None,
             })
         });
         let mut catalogue = Catalogue::default();

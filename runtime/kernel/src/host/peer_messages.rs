@@ -45,6 +45,7 @@ impl Host {
             ToPeer::NameTaken
             | ToPeer::Removed
             | ToPeer::Callers { .. }
+            | ToPeer::Block(..)
             | ToPeer::Blocked(_)
             | ToPeer::FindCalls(..)
             | ToPeer::FoundCalls(..)
@@ -70,6 +71,7 @@ impl Host {
             | ToPeer::Directory(_)
             | ToPeer::Memory(..)
             | ToPeer::Callers { .. }
+            | ToPeer::Block(..)
             | ToPeer::Blocked(_)
             | ToPeer::FindCalls(..)
             | ToPeer::FoundCalls(..)
@@ -79,6 +81,9 @@ impl Host {
             ToPeer::Directory(call) => self.ask_directory(call, now, effects)?,
             ToPeer::State(mark) => self.compare(from, *mark, effects)?,
             ToPeer::Memory(space, capacity) => self.heard_memory(from, space, capacity),
+            ToPeer::Block(server, message, may_forward) => {
+                self.hear_of_block(from, server, *message, may_forward, now, effects)?;
+            }
             ToPeer::Blocked(methods) => self.seen.deadlocks.heard(from, methods, now),
             ToPeer::FindCalls(server, search) => self.answer_search(from, server, search, effects),
             ToPeer::FoundCalls(server, search, found) => {

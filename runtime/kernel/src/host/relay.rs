@@ -43,6 +43,10 @@ impl Host {
                     let call = DirectoryCall::Regroup(server, proposal.to_vec());
                     self.ask_directory(call.to_bytes(), now, effects)?;
                 }
+                ForHost::Directory(call) => self.ask_directory(call.to_bytes(), now, effects)?,
+                ForHost::Block(message) => {
+                    self.send_block_message(server, *message, now, effects)?
+                }
                 ForHost::Damaged(why) => self.note_damage(server, why, effects),
                 ForHost::DirectoryVotes { again } => self.has_directory_recovered = again,
                 ForHost::Wrong(host, log_index) => {

@@ -358,6 +358,7 @@ impl Host {
             protocol,
             reads: Reads::Latest,
             affinity: None,
+            coordination: None,
         }
     }
 

@@ -6,6 +6,7 @@ use crate::replica::ClientId;
 use cmsl_base::identity::{Caller, ServerId, generation_of, is_of_reader};
 use cmsl_base::wire::Wire;
 use cmsl_client::blob::{COMMAND, Command};
+use cmsl_client::call::atomic::STEP;
 use cmsl_client::call::directory::DirectoryCall;
 use cmsl_client::call::keyed::{HAS_KEY, LIST_KEYS};
 use cmsl_client::call::queued::DROP_TIMERS;
@@ -83,7 +84,8 @@ impl Host {
                 asked().is_none_or(|call| call.is_allowed_for_programs())
             }
             (Rights::Calls, _) => !Call::decode(call).is_ok_and(|call| {
-                [RESET_CLOCK, ROLL_BACK, SET_REQUEST_IDS, DROP_TIMERS].contains(&call.method())
+                [RESET_CLOCK, ROLL_BACK, SET_REQUEST_IDS, DROP_TIMERS, STEP]
+                    .contains(&call.method())
             }),
             (Rights::Reads, ServerId::DIRECTORY) => {
                 asked().is_none_or(|call| matches!(call, DirectoryCall::Find { .. }))

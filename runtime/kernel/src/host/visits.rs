@@ -78,7 +78,8 @@ impl Host {
         let holders = self.byzantine.as_ref().map(|it| &it.plain.holders);
         let result = self.replicas.run(server, |replica| {
             holders.into_iter().for_each(|it| replica.set_holders(it));
-            operation(replica, &mut cx).map(|()| replica.rest_if_idle(&mut cx))
+            operation(replica, &mut cx)?;
+            (replica.coordinate(&mut cx)).map(|()| replica.rest_if_idle(&mut cx))
         });
         result.or_else(|error| self.contain(error, effects))
     }

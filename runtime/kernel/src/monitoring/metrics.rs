@@ -99,7 +99,7 @@ type Gauge = (
     fn(&ListedReplica) -> Option<u64>,
 );
 
-const GAUGES: [Gauge; 21] = [
+const GAUGES: [Gauge; 24] = [
     (
         "cmsl_commands_total",
         "counter",
@@ -183,6 +183,24 @@ const GAUGES: [Gauge; 21] = [
         "gauge",
         "1 if a timer is failing, suspended, paused or overdue, otherwise 0.",
         |listed| Some(u64::from(!listed.health.timer_problems.is_empty())),
+    ),
+    (
+        "cmsl_open_blocks",
+        "gauge",
+        "Atomic blocks of this home that a participant has yet to finish.",
+        |listed| Some(listed.health.open_blocks),
+    ),
+    (
+        "cmsl_prepared_blocks",
+        "gauge",
+        "Atomic blocks that hold locks in this server.",
+        |listed| Some(listed.health.prepared_blocks),
+    ),
+    (
+        "cmsl_locks_overdue",
+        "gauge",
+        "1 if an atomic block has held a lock for 5 s, otherwise 0.",
+        |listed| Some(u64::from(!listed.health.overdue_homes.is_empty())),
     ),
     (
         "cmsl_blocked",

@@ -241,7 +241,7 @@ impl Replica {
     }
 
     /// Whether this replica sends ticks and holds requests.
-    fn attends(&self) -> bool {
+    pub(super) fn attends(&self) -> bool {
         let (fit, status) = (&self.versions.fit, self.machine.status());
         let is_first = self
             .first_member()

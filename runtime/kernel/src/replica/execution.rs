@@ -199,6 +199,7 @@ impl Replica {
                 ),
                 code: self.class.code,
                 activity: Some(self.watched.activity.clone()),
+                takes_blocks: self.entry.takes_blocks(),
                 is_replicated: self.entry.hosts.len() > 1,
                 connector: may_block.then(|| self.executions.connector.clone()),
                 limits: CallLimits::default(),
@@ -280,7 +281,7 @@ impl Replica {
     /// Handles a finished method.
     pub(crate) fn finished(
         &mut self,
-        finished: Finished,
+        mut finished: Finished,
         took: Duration,
         cx: &mut HostContext<'_>,
     ) -> Result<(), Fatal> {
@@ -303,13 +304,20 @@ impl Replica {
         let is_discarded = self.executions.interrupts.is_discarded();
         // A snapshot keeps later restarts from cancelling the calls again.
         let wants_snapshot = self.entry.all_execute() && !finished.cancellations.is_empty();
+        let locks = finished.service.take_lock_events();
+        self.note_locks(finished.ticket, &locks);
         if let Some(id) = self.executions.interrupts.running_request() {
+            if locks.awaited.is_some() && id.is_read() {
+                // A read with a delta is rolled back and sent again as a command, which can wait.
+                finished.execution.delta = [0].into();
+            }
             self.local_reads
                 .note_time(id, finished.service.time_of_read());
             self.note_cancellations(id, finished.cancellations, cx);
             // The protocol may try a call again whose precondition has failed.
             if self.class.may_block
                 && !is_discarded
+                && locks.awaited.is_none()
                 && finished.execution.verdict != cmsl_protocol::Verdict::PreconditionFailed
             {
                 self.requests.note_executed(id);

@@ -119,6 +119,11 @@ impl Replica {
         let Some(agenda) = &self.attendant.agenda else {
             return health;
         };
+        health.open_blocks = agenda.record_count() as u64;
+        for lock in agenda.locks() {
+            let age = clock.since(Time::from_nanos(lock.since));
+            health.note_lock(lock.block.0, age);
+        }
         health.timer_failures = agenda.failure_count();
         health.suspended_timers = agenda.suspended_count() as u64;
         let suspended = agenda.suspended_method().map(|method| {

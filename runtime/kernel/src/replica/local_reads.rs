@@ -9,6 +9,7 @@ use super::{HostContext, Replica};
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{Reads, RequestId};
 use cmsl_base::sorted::SortedMap;
+use cmsl_client::call::atomic::TRIAL_AT_LEADER;
 use cmsl_client::call::{Call, REFRESH};
 use cmsl_client::message::{Bookmark, Receipt, ToClient};
 use cmsl_object::ARGUMENT_BYTES_MAX;
@@ -77,7 +78,7 @@ impl Replica {
         let is_time_rejected = not_before != sent.time && sent.time > self.time.frozen_until();
         let is_local = request.id.is_read()
             && call.chain.is_empty()
-            && call.method() != REFRESH
+            && ![REFRESH, TRIAL_AT_LEADER].contains(&call.method())
             && !is_time_rejected
             && self.may_read_locally();
         if call.not_before != not_before {

@@ -36,6 +36,14 @@ impl Machine {
         self.protocol.refuse_if_queued(id, &mut self.outputs);
     }
 
+    pub fn park(&mut self, ticket: cmsl_protocol::Ticket, lock: u64) {
+        self.protocol.park(ticket, lock);
+    }
+
+    pub fn unpark(&mut self, lock: u64) {
+        self.protocol.unpark(lock);
+    }
+
     pub fn write_deferred(&mut self) {
         self.protocol.write_deferred(&mut self.outputs);
     }

@@ -30,6 +30,10 @@ pub(crate) enum ForHost {
     Repaired(LogIndex),
     /// The replica's state is damaged for this reason, and it waits for a repair.
     Damaged(String),
+    /// Send this message about an atomic block.
+    Block(Box<super::BlockMessage>),
+    /// Submit this call to the directory.
+    Directory(Box<cmsl_client::call::directory::DirectoryCall>),
 }
 
 impl Replica {
@@ -103,6 +107,8 @@ impl Replica {
                 }
                 Output::Cancel { ticket } => self.cancel(ticket),
                 Output::Reply { id, reply } if self.answer_question(id, &reply, cx) => {}
+                Output::Reply { id, reply } if self.note_step_response(id, Some(&reply), cx) => {}
+                Output::Refused { id, .. } if self.note_step_response(id, None, cx) => {}
                 Output::Reply { id, reply } => {
                     self.attendant.ticks.note_answer(id, cx.now);
                     self.report_refusal(id, &reply, cx);

@@ -207,6 +207,7 @@ impl Replica {
             && !self.is_damaged()
             && self.requests.is_empty()
             && self.attendant.is_idle()
+            && !self.has_block_work()
             && self.state.service.is_some()
             && self.state.work.is_empty()
             && self.unwritten_bytes() == 0

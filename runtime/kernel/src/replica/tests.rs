@@ -160,6 +160,7 @@ impl Bench {
             protocol: ProtocolRecord::default(),
             reads: cmsl_base::identity::Reads::Latest,
             affinity: None,
+            coordination: None,
         };
         let scripted = Scripted::default();
         let (machine, service) = (Box::new(scripted.clone()), Box::new(scripted.clone()));

@@ -43,6 +43,7 @@ fn entry(protocol: Replication, durable: bool) -> Entry {
         protocol: ProtocolRecord::first(&spec, &hosts.map(|host| (host, 7))),
         reads: cmsl_base::identity::Reads::Latest,
         affinity: None,
+        coordination: None,
     }
 }
 

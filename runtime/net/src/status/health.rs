@@ -9,6 +9,8 @@ use std::time::Duration;
 pub const BLOCKED_AFTER: Duration = Duration::from_secs(10);
 /// The same for methods that wait for each other.
 const CYCLE_AFTER: Duration = Duration::from_secs(2);
+/// The age from which a lock shows that its home cannot decide.
+const LOCK_OVERDUE_AFTER: Duration = Duration::from_secs(5);
 /// The end of the description of a blockage whose calls form a cycle.
 pub(super) const CYCLE: &str = ": a cycle";
 
@@ -42,9 +44,25 @@ pub struct Health {
     pub partition: Option<Partition>,
     /// The number of keys in that partition.
     pub keys: u64,
+    /// The number of atomic blocks of which the server is the home, and that some participant has yet to finish.
+    pub open_blocks: u64,
+    /// The number of atomic blocks that hold locks in the server.
+    pub prepared_blocks: u64,
+    /// The homes of the blocks whose locks are overdue.
+    pub overdue_homes: Vec<ServerId>,
 }
 
-wire_struct!(Health, 10, { timer_failures as Varint, suspended_timers as Varint, timer_problems, deadlocks as Varint, woken_call, is_state_lost, called, is_cancelling, uncancellable_callers, may_have_finished, is_promoted, partition, keys as Varint });
+impl Health {
+    /// Counts a prepared block of this home.
+    pub fn note_lock(&mut self, home: ServerId, age: Duration) {
+        self.prepared_blocks += 1;
+        if age >= LOCK_OVERDUE_AFTER && !self.overdue_homes.contains(&home) {
+            self.overdue_homes.push(home);
+        }
+    }
+}
+
+wire_struct!(Health, 10, { timer_failures as Varint, suspended_timers as Varint, timer_problems, deadlocks as Varint, woken_call, is_state_lost, called, is_cancelling, uncancellable_callers, may_have_finished, is_promoted, partition, keys as Varint, open_blocks as Varint, prepared_blocks as Varint, overdue_homes });
 
 impl ClusterStatus {
     /// Whether this is a plain server in a Byzantine cluster. It runs on one host, which is trusted with it.

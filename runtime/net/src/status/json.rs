@@ -137,6 +137,7 @@ impl ClusterStatus {
                     .into(),
             ),
             ("blocked", self.blockage(server).into()),
+            ("overdue_locks", Json::array(&self.overdue_locks(server))),
             ("timer_problems", Json::array(self.timer_problems(server))),
             ("state_lost", self.is_state_lost(server).into()),
             ("partition", self.partition(server).map(partition).into()),
@@ -185,6 +186,8 @@ impl ClusterStatus {
             ("state_bytes", self.state_bytes(host, replica.server).into()),
             ("timer_failures", health.timer_failures.into()),
             ("suspended_timers", health.suspended_timers.into()),
+            ("open_blocks", health.open_blocks.into()),
+            ("prepared_blocks", health.prepared_blocks.into()),
             ("deadlocks", health.deadlocks.into()),
         ])
     }

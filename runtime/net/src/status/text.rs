@@ -336,7 +336,11 @@ fn problems(status: &ClusterStatus, view: &ServerView) -> String {
             false => format!("blocked: {why}; see `kernel abandon`"),
         }
     });
-    let lines = blocked.iter().chain(status.timer_problems(view));
+    let locks = status.overdue_locks(view);
+    let lines = blocked
+        .iter()
+        .chain(&locks)
+        .chain(status.timer_problems(view));
     lines.flat_map(|line| ["    ", line, "\n"]).collect()
 }
 

@@ -83,6 +83,7 @@ impl Wire for Change {
                 deletion.write(to);
                 to.str(&deletion.name);
             }
+            Self::Block(change) => tagged!(to, 17, change),
         }
     }
 
@@ -119,6 +120,7 @@ impl Wire for Change {
                 deletion.name = from.str()?.into();
                 Self::DeleteKey(Arc::new(deletion))
             }
+            17 => Self::Block(from.value()?),
             _ => return Err(WireError::BadValue("an unknown change of an agenda")),
         })
     }
@@ -158,13 +160,15 @@ impl Agenda {
         let notes =
             (*self.notes != Notes::default()).then(|| Change::Notes(Arc::clone(&self.notes)));
         let entries = self.timers.len() + self.waiting.len() + self.outcomes_by_age.len();
-        to.length(entries + self.key_backlogs.len() + usize::from(notes.is_some()));
+        let blocks = self.block_changes();
+        to.length(blocks.len() + entries + self.key_backlogs.len() + usize::from(notes.is_some()));
         let backlogs = self.key_backlogs.keys();
         let backlogs = backlogs.map(|(hash, _)| Change::Backlog(Queue(Some(*hash)), true));
         let timers = self.timers.values().cloned().map(Change::Set);
         let waiting = self.waiting.values().cloned().map(Change::Queue);
         let outcomes = self.outcomes_by_age.values().cloned().map(Change::Finish);
-        timers
+        (blocks.into_iter())
+            .chain(timers)
             .chain(waiting)
             .chain(outcomes)
             .chain(notes)

@@ -17,10 +17,23 @@ impl Queue {
     pub fn of_call(call: &[u8]) -> Self {
         Self(parameters::key_of(call).map(hash))
     }
+
+    pub fn of_key(key: &str) -> Self {
+        Self(Some(hash(key)))
+    }
+
+    /// Returns the number by which a lock names the key, or the whole of an ordinary server.
+    pub fn token(self) -> u64 {
+        self.0.unwrap_or(0).cast_unsigned()
+    }
+
+    pub(super) fn of_token(token: u64) -> Self {
+        Self((token != 0).then_some(token.cast_signed()))
+    }
 }
 
 fn hash(key: &str) -> i64 {
-    hash_of(key).cast_signed()
+    hash_of(key).max(1).cast_signed()
 }
 
 fn with_hash(entries: &Entries, hash: i64) -> impl Iterator<Item = &Arc<Entry>> {

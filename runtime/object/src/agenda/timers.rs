@@ -31,11 +31,12 @@ pub(crate) struct Pending {
 
 impl Pending {
     pub fn after(agenda: &Agenda) -> Self {
+        let (count, bytes) = agenda.blocks.as_ref().map_or((0, 0), |it| it.timers);
         Self {
             changes: Vec::new(),
             last_number: agenda.timers_set,
-            count: agenda.timers.len(),
-            bytes: agenda.timer_bytes,
+            count: count + agenda.timers.len(),
+            bytes: bytes + agenda.timer_bytes,
         }
     }
 }

@@ -5,6 +5,7 @@
 //! [edits](crate::value::edit) form the delta. The young objects that the edits refer to follow
 //! in full. The other young objects are garbage.
 
+use super::images::AllImages;
 use super::{Heap, LEGACY_OVERHEAD_BYTES, OVERHEAD_BYTES, legacy_layout};
 use crate::class::{Attribute, Object};
 use crate::definition::{Definition, Definitions};
@@ -33,6 +34,10 @@ pub(super) struct Undo {
     pub(super) root: Option<Handle>,
     /// Number of class definitions before the command.
     pub(super) defined: usize,
+    /// The images before the command, if it has changed them.
+    pub(super) images: Option<AllImages>,
+    /// The number of images at the end of `created`, if this replica has executed the command.
+    pub(super) copies: usize,
 }
 
 /// The undo record and the edits of the running command.
@@ -205,6 +210,8 @@ impl Heap {
             first_new: self.allocator.next_id,
             root: self.root,
             defined: self.definitions.count(),
+            images: None,
+            copies: 0,
         }
     }
 
@@ -279,11 +286,13 @@ impl Heap {
         let Some(mut recording) = self.recording.take() else {
             return Ok(Vec::new());
         };
+        let mut keep = None;
         if !self.logs_writes {
             recording
                 .undo
                 .saved
                 .sort_unstable_by_key(|(handle, _)| handle.id);
+            keep = self.plan_images(&recording.undo, &mut recording.edits);
             recording.has_changed |= self.write_changes(&recording.undo, &mut recording.edits);
         }
         if !recording.has_changed {
@@ -310,6 +319,13 @@ impl Heap {
                     future.store(self.retention);
                 }
                 recording.undo.created = self.promote(&recording.edits);
+                if let Some(keep) = keep {
+                    recording.undo.images = Some(self.images.clone());
+                    let copied = self.copy_images(keep, Some(&recording.undo));
+                    assert_eq!(copied, Ok(()), "the saved objects should exist");
+                    recording.undo.copies = self.allocator.young.len();
+                    recording.undo.created.append(&mut self.allocator.young);
+                }
                 (self.definitions, self.logs_writes) = (recording.edits.definitions, false);
                 self.push(recording.undo);
                 if self.retention == Retention::Nothing && !recording.edits.futures.is_empty() {
@@ -361,6 +377,7 @@ impl Heap {
     pub(crate) fn undo_newest(&mut self) {
         if let Some(record) = self.undo.pop_back() {
             let is_empty = record.saved.is_empty()
+                && record.images.is_none()
                 && record.first_new == self.allocator.next_id
                 && record.defined == self.definitions.count();
             self.revision += u64::from(!is_empty);
@@ -381,6 +398,9 @@ impl Heap {
             self.release(handle);
         }
         self.root = record.root;
+        if let Some(images) = record.images {
+            self.images = images;
+        }
         self.allocator.next_id = record.first_new;
         self.definitions.truncate(record.defined);
     }

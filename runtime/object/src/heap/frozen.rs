@@ -4,6 +4,7 @@
 //! view is therefore cheap, and it can be encoded or hashed on another thread while the heap
 //! changes.
 
+use super::images::AllImages;
 use super::{DEFINED, Heap};
 use crate::class::Object;
 use crate::definition::{Classes, Definitions};
@@ -41,6 +42,7 @@ pub(crate) struct Committed {
     /// The committed values of the objects that uncommitted commands have changed, by id.
     before: BTreeMap<u64, Box<dyn Object>>,
     pub(super) root: Option<Handle>,
+    pub(super) images: AllImages,
     /// One more than the highest id in the state.
     next_id: u64,
     /// The class definitions (stored attribute names and types) that later deltas refer to by
@@ -63,6 +65,7 @@ impl Heap {
         for (handle, object) in records.clone().flat_map(|record| &record.saved) {
             before.entry(handle.id).or_insert_with(|| object.copied());
         }
+        let images = records.clone().find_map(|record| record.images.as_ref());
         let oldest = records.next();
         let tables = (0..).zip(&self.allocator.slots);
         Committed {
@@ -70,6 +73,7 @@ impl Heap {
                 .map(|(number, _)| self.table(number).frozen())
                 .collect(),
             before,
+            images: images.unwrap_or(&self.images).clone(),
             root: oldest.map_or(self.root, |oldest| oldest.root),
             next_id: oldest.map_or(self.allocator.next_id, |oldest| oldest.first_new),
             definitions: self.definitions.clone(),
@@ -131,6 +135,7 @@ impl Committed {
     fn encode(&self, encoder: &mut Encoder) -> (Vec<u8>, AttributeChecksums) {
         encoder.parts = Some(AttributeChecksums::default());
         encoder.reference::<()>(&self.root.map_or_else(Ref::null, Ref::local));
+        self.images.write(encoder);
         let count = Cell::new(0_u32);
         let objects = encoder.finish(
             &|handle| {

@@ -20,7 +20,8 @@ impl Heap {
         };
         let changed = (undo.saved.iter())
             .filter_map(|(handle, old)| Some(growth(self.object(*handle)?, Some(&**old))));
-        let created = undo.created.iter().filter_map(|it| self.object(*it));
+        let created = undo.created.iter().rev().skip(undo.copies);
+        let created = created.filter_map(|it| self.object(*it));
         let excess = changed.chain(created.map(size)).sum::<i64>() - allowance;
         excess > 0 && excess > self.unreachable_bytes(undo)
     }

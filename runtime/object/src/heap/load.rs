@@ -2,6 +2,7 @@
 
 use super::Heap;
 use super::command::{CLASS, DEFINED, EDIT, ROOT};
+use super::images::{AllImages, KEEP, RELEASE};
 use crate::Damaged;
 use crate::class::{Attribute, Object};
 use crate::definition::{Definition, Definitions, Source, skip_value};
@@ -41,6 +42,11 @@ impl Heap {
                     let field = usize::try_from(field).unwrap_or(usize::MAX);
                     perform_edit(&mut decoder, id, definition.as_deref(), field)?;
                 }
+                KEEP => {
+                    let keep = decoder.reader().value()?;
+                    decoder.heap().copy_images(keep, None)?;
+                }
+                RELEASE => Self::perform_release(&mut decoder)?,
                 CLASS => decoder.changed_class()?,
                 ROOT => {
                     root = decoder.root()?;
@@ -141,12 +147,9 @@ impl Heap {
     ) -> Result<(), Damaged> {
         let mut decoder = Decoder::state(committed, definitions.is_some(), self);
         let root = decoder.root()?;
-        if decoder.reader().u8()? != END_OF_VALUES {
-            return Err(Damaged::new(
-                "a snapshot does not start with its root object",
-            ));
-        }
+        let images = AllImages::read(&mut decoder)?;
         decoder.finish()?;
+        self.resolve_images(images)?;
         self.definitions = definitions.unwrap_or(Definitions::none(&self.classes));
         self.root = root.and_then(|id| self.ids.at(id));
         self.advance_next_id(next_id)?;

@@ -150,7 +150,7 @@ impl Heap {
 impl Committed {
     fn garbage(self, mut open: Vec<Handle>, collection: Arc<()>) -> Garbage {
         let (mut marks, mut visits) = (Marks::default(), 0_usize);
-        open.extend(self.root);
+        open.extend(self.root.into_iter().chain(self.images.handles()));
         open.retain(|handle| marks.insert(*handle));
         while let Some(handle) = open.pop() {
             let mut visit = |handle| {

@@ -141,12 +141,15 @@ impl Heap {
 
     /// Stores the selected key in the state, or removes it if it is deleted.
     pub(crate) fn store_selected(&mut self) {
-        let (Some(root), Some(selected)) = (self.root, &self.selected) else {
-            return;
-        };
-        let key = selected.key.clone();
-        let object = selected.object.filter(|_| !selected.is_deleted);
-        let root = self.change(root).map(|root| root as &mut dyn Any);
+        if let Some(selected) = &self.selected {
+            let object = selected.object.filter(|_| !selected.is_deleted);
+            self.store_key(selected.key.clone(), object);
+        }
+    }
+
+    pub(super) fn store_key(&mut self, key: Text, object: Option<Handle>) {
+        let root = self.root.and_then(|root| self.change(root));
+        let root = root.map(|root| root as &mut dyn Any);
         let Some(Partition { objects, .. }) = root.and_then(|root| root.downcast_mut()) else {
             return;
         };

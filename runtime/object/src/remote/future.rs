@@ -50,6 +50,10 @@ pub(super) fn invoke_server<T: Value>(
     arguments: &impl Arguments,
     cx: &mut Context,
 ) -> Outcome<Future<T>> {
+    if cx.atomic.is_active() {
+        let why = "an atomic block cannot use `invoke`";
+        return Err(Raised::predefined(Predefined::BadCast, why));
+    }
     let class = cx.heap().class_at(server.class);
     let (mut encoded, passed) = encode_call(class, number, server.key, arguments, cx)?;
     let target = Target::Invoke(server.id);

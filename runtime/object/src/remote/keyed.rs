@@ -52,6 +52,10 @@ impl<T> Keyed<T> {
         self.0.is_none()
     }
 
+    pub(crate) fn partition_ids(self) -> Option<Partitions> {
+        Some(self.0?.partitions)
+    }
+
     /// Converts to a reference to `B`, a base class of `T`.
     #[must_use]
     pub fn upcast<B: Class>(self) -> Keyed<B> {

@@ -4,7 +4,7 @@
 //! first, in the same transaction. The key is then stored, unless the method is read-only or raises.
 
 use super::{Caller, Replica};
-use crate::agenda::{Change, Entry};
+use crate::agenda::{Change, Entry, Queue};
 use crate::call::{Answer, Call, KEY_DELETED, answer, misread};
 use crate::exception::{Outcome, Raised};
 use crate::parameters::{self, Names};
@@ -116,7 +116,13 @@ impl Replica {
             .heap()
             .partition()
             .map(|it| it.keys_after(&after, count));
-        answer(&keys.unwrap_or_default(), self.dispatch.context())
+        let keys = keys.unwrap_or_default();
+        let is_listed = |key: &&str| keys.iter().any(|it| **it == **key);
+        let tentative = self.heap().tentative_keys().find(is_listed);
+        if let Some(key) = tentative.map(Queue::of_key) {
+            self.lock_events.awaited = Some(key.token());
+        }
+        answer(&keys, self.dispatch.context())
     }
 
     /// Forgets the running method's attempts to cancel the timers of other keys.

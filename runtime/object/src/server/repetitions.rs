@@ -22,7 +22,10 @@ pub(super) enum Expected<'a> {
 
 impl Replica {
     /// Returns the result type of the method that a call names.
-    pub(super) fn result_type(&self, call: &[u8]) -> Option<&'static str> {
+    pub(super) fn result_type<'a>(&self, call: &'a [u8]) -> Option<&'a str> {
+        if let Some(of_function) = super::blocks::result_type(call) {
+            return Some(of_function);
+        }
         let number = u64::from_le_bytes(*call.first_chunk()?);
         Some(Signature::parse(signature_of(self.class, number))?.result)
     }

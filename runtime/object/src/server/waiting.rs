@@ -19,6 +19,7 @@ use crate::{
 };
 use cmsl_base::identity::WAITING_VERSION;
 use cmsl_client::Connector;
+use cmsl_client::call::atomic::is_of_block;
 use cmsl_client::call::keyed::CREATE_KEY;
 use cmsl_client::call::queued::{
     AWAIT, DROP_TIMERS, ORPHAN, QUEUE_IS_FULL, Standing, TICK, WITHDRAW, number_in,
@@ -119,12 +120,18 @@ impl Replica {
         }
         let abandoned = self.abandoned.take();
         let is_tick = number == Some(TICK);
+        let mut changed = None;
         let mut execution = match number {
             _ if let Some(begun) = &abandoned => self.give_up(is_tick, begun, environment),
             Some(TICK) => self.nothing(Vec::new()),
             Some(method @ (WITHDRAW | ORPHAN)) => self.withdraw(method, call, environment),
             Some(AWAIT) if self.is_current() => self.forget_if_unknown(call),
             Some(DROP_TIMERS) if self.is_current() => self.drop_suspended(),
+            Some(method) if is_of_block(method) => {
+                let (execution, keys) = self.execute_block(method, call, environment);
+                changed = Some(keys);
+                execution
+            }
             _ => self.call_or_queue(call, environment),
         };
         if may_follow
@@ -149,7 +156,10 @@ impl Replica {
             self.tick(&mut command);
         } else if !command.delta.is_empty() {
             command.end_method();
-            self.wake(Queue::of_call(call), &mut command);
+            match changed {
+                Some(keys) => keys.into_iter().for_each(|it| self.wake(it, &mut command)),
+                None => self.wake(Queue::of_call(call), &mut command),
+            }
         }
         self.has_refused = has_refused;
         prefix_changes(self.agendas.changes(), &mut command.delta);
@@ -160,7 +170,7 @@ impl Replica {
     }
 
     /// Returns an execution that leaves the objects unchanged.
-    fn nothing(&mut self, reply: Vec<u8>) -> Execution {
+    pub(super) fn nothing(&mut self, reply: Vec<u8>) -> Execution {
         self.has_refused = false;
         self.heap_mut().push_empty_record();
         Execution::completed(Vec::new(), reply)
@@ -187,6 +197,11 @@ impl Replica {
     }
 
     fn call_or_queue(&mut self, call: &[u8], environment: &Environment) -> Execution {
+        if self.agendas.live().is_some_and(|it| it.has_locks())
+            && let Some(execution) = self.await_locks(&[Queue::of_call(call)])
+        {
+            return execution;
+        }
         // Calls that arrived earlier and may run come first.
         let is_behind = self
             .agendas
@@ -281,7 +296,7 @@ impl Replica {
         self.nothing(vec![RESULT])
     }
 
-    fn finish(&mut self, number: u64, verdict: Verdict, reply: &[u8]) {
+    pub(super) fn finish(&mut self, number: u64, verdict: Verdict, reply: &[u8]) {
         let bytes = [&[u8::from(verdict != Verdict::Completed)], reply]
             .concat()
             .into();
@@ -294,7 +309,8 @@ impl Replica {
 
     /// Runs the first call in a queue whose condition holds, until there is none.
     fn wake(&mut self, queue: Queue, command: &mut Command<'_>) {
-        let mut is_complete = false;
+        // The end of a lock marks its queues again.
+        let mut is_complete = (self.agendas.live()).is_some_and(|it| it.lock_on(queue).is_some());
         while !is_complete && !command.is_full() {
             is_complete = self.wake_until_change(queue, command);
         }
@@ -438,7 +454,7 @@ impl Replica {
     }
 
     /// `woken` is the number of the waiting call that has run, if one has.
-    fn keep_timers(&mut self, execution: &Execution, woken: Option<u64>) {
+    pub(super) fn keep_timers(&mut self, execution: &Execution, woken: Option<u64>) {
         let changes = std::mem::take(&mut self.dispatch.context_mut().timers.changes);
         if execution.verdict == Verdict::Completed {
             changes
@@ -452,13 +468,13 @@ impl Replica {
 /// Returns a number of at least `next` for a waiting call. A server that is restored from a backup must not
 /// repeat a number that a caller still holds, so numbers follow the clock, and have random gaps in case
 /// the clock is behind.
-fn unique_number(next: u64, environment: &Environment) -> u64 {
+pub(super) fn unique_number(next: u64, environment: &Environment) -> u64 {
     let clock = u64::try_from(environment.now / 4).unwrap_or(0);
     next.max(clock) + environment.seed % (1 << 16)
 }
 
 /// Returns the size of changes in a delta.
-fn bytes_of(changes: &[Change]) -> usize {
+pub(super) fn bytes_of(changes: &[Change]) -> usize {
     let mut encoded = Vec::new();
     prefix_changes(changes, &mut encoded);
     encoded.len()

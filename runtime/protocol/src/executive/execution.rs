@@ -63,6 +63,8 @@ pub(super) struct Executing {
     journaled: bool,
     /// Whether the execution is waiting for a step to be committed.
     waits: bool,
+    /// The lock that has kept the method from running.
+    lock: Option<u64>,
 }
 
 /// The decision on how to handle a request.
@@ -87,6 +89,16 @@ impl Executor {
     /// Removes a request from the queue. Returns whether it was there.
     pub(super) fn unqueue(&mut self, id: RequestId) -> bool {
         self.request_queue.remove(id)
+    }
+
+    pub(super) fn park(&mut self, ticket: Ticket, lock: u64) {
+        if let Some(executing) = self.executing_as(ticket) {
+            executing.lock = Some(lock);
+        }
+    }
+
+    pub(super) fn unpark(&mut self, lock: u64) {
+        self.request_queue.unpark(lock);
     }
 
     /// Returns the number of queued requests.
@@ -462,6 +474,7 @@ impl Executive {
             step: None,
             journaled: again,
             waits: false,
+            lock: None,
         });
     }
 
@@ -484,7 +497,10 @@ impl Executive {
         // An execution that has called other servers cannot be rolled back. It is therefore neither
         // retried after a failed precondition nor refused for its size.
         let again = !done.journaled && !self.executor.request_queue.is_final();
-        if execution.verdict == Verdict::PreconditionFailed && again {
+        if let Some(lock) = done.lock.filter(|_| !done.journaled) {
+            self.undo_newest(out);
+            self.executor.request_queue.park(done.request, lock);
+        } else if execution.verdict == Verdict::PreconditionFailed && again {
             self.undo_newest(out);
             self.executor.request_queue.defer(done.request);
         } else if size > self.config.settings.answer_bytes_max() && !done.journaled {

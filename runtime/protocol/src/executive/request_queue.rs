@@ -45,6 +45,8 @@ pub struct RequestQueue {
     stuck: BTreeSet<u128>,
     /// Whether the group is retrying its deferred requests, so that failures are final.
     second_round: bool,
+    /// For each lock of an atomic block, the sessions whose lowest requests wait for it, in order.
+    parked: SortedMap<u64, Vec<u128>>,
 }
 
 impl RequestQueue {
@@ -218,13 +220,47 @@ impl RequestQueue {
             !self.second_round,
             "a request cannot be deferred in the second round"
         );
+        let session = self.put_back(request);
+        self.deferred.push(session);
+        self.deferred_sessions.insert(session);
+    }
+
+    /// Returns the request's session, which gets no slot.
+    fn put_back(&mut self, request: Request) -> u128 {
         let session = request.id.session;
         self.count_added(&request);
         let waiting = self.waiting.entry(session).or_default();
         waiting.acknowledged = request.acknowledged.max(waiting.acknowledged);
-        waiting.requests.insert(request.id.sequence, request);
-        self.deferred.push(session);
-        self.deferred_sessions.insert(session);
+        let replaced = waiting.requests.insert(request.id.sequence, request);
+        replaced.iter().for_each(|it| self.count_removed(it));
+        session
+    }
+
+    /// Keeps a request until a lock is released. A full queue may drop it, to admit the request that
+    /// releases the lock.
+    pub fn park(&mut self, request: Request, lock: u64) {
+        let session = self.put_back(request);
+        self.group.retain(|it| *it != session);
+        self.stuck.insert(session);
+        let sessions = self.parked.entry(lock).or_default();
+        // A lock can last for as long as its home is unavailable, and callers give up meanwhile.
+        if sessions.len() > 2 * self.waiting.len() {
+            sessions.retain(|it| self.waiting.contains_key(it));
+        }
+        if !sessions.contains(&session) {
+            sessions.push(session);
+        }
+    }
+
+    /// Lets the requests that wait for a lock run next, so that no other block can take it before them.
+    pub fn unpark(&mut self, lock: u64) {
+        for session in self.parked.remove(&lock).into_iter().flatten().rev() {
+            self.stuck.remove(&session);
+            self.group.push_front(session);
+            let count = self.waiting.get(&session).map_or(0, |it| it.requests.len());
+            self.queue
+                .extend(std::iter::repeat_n(session, count.saturating_sub(1)));
+        }
     }
 
     #[must_use]

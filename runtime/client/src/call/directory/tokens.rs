@@ -65,6 +65,10 @@ impl TokenRights {
     /// Whether this text is a valid pattern.
     #[must_use]
     pub fn is_pattern(text: &str) -> bool {
+        if let Some(function) = text.strip_prefix('/') {
+            let is_letter = |it: char| it.is_ascii_alphanumeric() || "_:".contains(it);
+            return !function.is_empty() && function.chars().all(is_letter);
+        }
         let is_part =
             |it: &str| !it.is_empty() && !it.strip_suffix('*').unwrap_or(it).contains('*');
         let parts: Vec<&str> = text.splitn(3, '/').collect();
@@ -80,6 +84,13 @@ impl TokenRights {
             (pattern != "status")
                 && (pattern.splitn(3, '/').zip(path)).all(|(pattern, part)| matches(pattern, part))
         })
+    }
+
+    /// Whether the token may call an atomic function. A pattern of a class never covers one.
+    #[must_use]
+    pub fn covers_function(&self, name: &str) -> bool {
+        let mut patterns = self.patterns.iter();
+        patterns.any(|it| it == "*" || it.strip_prefix('/') == Some(name))
     }
 
     #[must_use]

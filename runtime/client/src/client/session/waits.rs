@@ -71,6 +71,13 @@ impl Session {
         );
     }
 
+    /// Whether a call to this server has had no reply, not even that it is queued.
+    pub(in crate::client) fn has_open_calls(&self, server: ServerId) -> bool {
+        let numbers = Numbering::Own;
+        let stream = self.common.streams.get(&StreamKey { server, numbers });
+        stream.is_some_and(|it| !it.is_idle())
+    }
+
     /// Whether a call is waiting or may start to. The session must then stay in touch with the server.
     pub(super) fn has_waits(&self) -> bool {
         let mut streams = self.common.streams.iter();

@@ -212,6 +212,7 @@ impl Folders {
             },
             reads: Reads::Latest,
             affinity: None,
+            coordination: None,
         }
     }
 }

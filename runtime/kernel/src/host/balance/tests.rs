@@ -52,6 +52,7 @@ fn server(hosts: &[u16]) -> Entry {
         protocol: ProtocolRecord::default(),
         reads: Reads::Latest,
         affinity: Some(Affinity::default()),
+        coordination: None,
     }
 }
 

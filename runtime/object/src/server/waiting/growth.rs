@@ -34,7 +34,7 @@ fn is_irrevocable(timer: &Entry, command: &Command<'_>) -> bool {
 
 impl Replica {
     /// Returns the result of `attempt` for a call that has just arrived, or a refusal in its place.
-    pub(super) fn admit(
+    pub(in crate::server) fn admit(
         &mut self,
         attempted: Option<Execution>,
         call: &[u8],

@@ -1,0 +1,70 @@
+//! `POST /FUNCTION`: calls an atomic function, which runs at the gateway.
+
+use super::calls::{CALL_TIMEOUT, ResultTypes, respond};
+use super::{Answer, headers, not_allowed};
+use crate::access::Caller;
+use crate::body::read_json;
+use crate::capacity::Memory;
+use crate::convert::{self, Source};
+use crate::gateway::Gateway;
+use crate::model::Function;
+use crate::names::Names;
+use crate::problem::{self, Problem};
+use axum::extract::Request;
+use axum::http::Method;
+use cmsl_runtime::embed::upstream::FunctionCall;
+use cmsl_runtime::identity::ServerId;
+use cmsl_runtime::object::atomic::CONFLICTS;
+use cmsl_runtime::object::{Predefined, ReplyHead};
+
+pub async fn answer(gateway: &Gateway, function: &Function, request: Request) -> Answer {
+    let (request, body) = request.into_parts();
+    let (caller, about) = (
+        Caller::of(gateway, &request.headers).await?,
+        function.method.about,
+    );
+    if !about.is_anonymous {
+        caller.check_function(about.name)?;
+        caller.check_write()?;
+    }
+    if request.method != Method::POST {
+        return Err(not_allowed("POST"));
+    }
+    if request.uri.query().is_some_and(|it| !it.is_empty()) {
+        let detail = "POST takes its arguments in the body";
+        return Err(Problem::new(problem::BAD_REQUEST, detail));
+    }
+    let id = caller.request_id(headers::idempotency_key(&request.headers)?);
+    let mut memory = Memory::default();
+    let json = read_json(&request.headers, body, &gateway.capacity, &mut memory).await?;
+    let encode = |names: &mut Names<'_>| {
+        convert::encode(&gateway.model, &function.method, Source::Body(&json), names)
+    };
+    let mut names = Names::new(gateway, &caller).of_any_server();
+    let arguments = names.convert(encode).await??;
+    let encoded = arguments.encoded?;
+    gateway.capacity.reserve(&mut memory, encoded.len())?;
+    // The home is not known yet, so all functions count as one server.
+    let _permit = gateway.capacity.call(ServerId::DIRECTORY).await?;
+    let call = FunctionCall {
+        function: function.code,
+        arguments: encoded.into(),
+        request: id.map(|id| (id, arguments.fingerprint)),
+        timeout: Some(CALL_TIMEOUT),
+    };
+    let reply = gateway.upstream.call_function(call).await?;
+    if let Ok(ReplyHead::Predefined {
+        kind: Predefined::TimeoutExpired,
+        message,
+        ..
+    }) = ReplyHead::read(&reply.body)
+        && message.starts_with(CONFLICTS)
+    {
+        return Err(Problem::new(problem::BUSY, message));
+    }
+    let types = ResultTypes {
+        plain: Some(&function.method.result),
+        untyped: None,
+    };
+    respond(gateway, &caller, ["", "", about.name], types, &reply).await
+}

@@ -1,0 +1,89 @@
+//! The deletion of servers that are the homes of atomic blocks.
+//!
+//! Only its home knows whether a prepared block has committed. A home therefore registers before it asks any
+//! participant. When it is deleted, it loses its name and its clients at once, but keeps its entry and its
+//! replicas until its blocks are finished.
+
+use super::{Change, Directory, Entry};
+use cmsl_base::identity::{Replication, ServerId};
+use cmsl_base::wire_enum;
+use std::sync::Arc;
+
+/// The state of a server that has registered as a home, or of another partition of its keyed server.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Coordination {
+    Active,
+    /// It is deleted, and is finishing its blocks.
+    Draining,
+    /// It is deleted, and waits for other partitions to finish theirs.
+    Drained,
+}
+
+wire_enum!(Coordination, 1, "coordination of blocks" { 0 => Active, 1 => Draining, 2 => Drained, });
+
+impl Entry {
+    pub(crate) fn takes_blocks(&self) -> bool {
+        self.protocol.kind() == Replication::Executive
+            && self.creator().is_none()
+            && self.id != ServerId::DIRECTORY
+    }
+
+    /// Whether the server exists only to finish atomic blocks.
+    #[must_use]
+    pub fn is_deleted(&self) -> bool {
+        self.coordination
+            .is_some_and(|it| it != Coordination::Active)
+    }
+}
+
+impl Directory {
+    pub(super) fn coordinate(&self, server: ServerId) -> Option<Change> {
+        let entry = self
+            .live
+            .entry(server)
+            .filter(|it| it.coordination.is_none())?;
+        entry.takes_blocks().then(|| {
+            Change::of_entry(Entry {
+                coordination: Some(Coordination::Active),
+                ..Entry::clone(entry)
+            })
+        })
+    }
+
+    /// Deletes servers, with all their partitions. The home `drained` has no more blocks.
+    pub(super) fn delete(&self, servers: &[ServerId], drained: Option<ServerId>) -> Change {
+        let end = self.live.with_all_partitions(servers);
+        let entries = end.iter().filter_map(|id| self.live.entry(*id));
+        let has_blocks = |entry: &Entry| {
+            matches!(
+                entry.coordination,
+                Some(Coordination::Active | Coordination::Draining)
+            ) && Some(entry.id) != drained
+        };
+        let group = |entry: &Entry| entry.partitions().map_or(entry.id, |it| it.first());
+        let homes = entries.clone().filter(|it| has_blocks(it));
+        let kept = std::collections::BTreeSet::from_iter(homes.map(|it| group(it)));
+        let begin = entries.filter(|it| kept.contains(&group(it))).map(|entry| {
+            Arc::new(Entry {
+                name: None,
+                owner: None,
+                coordination: Some(match has_blocks(entry) {
+                    true => Coordination::Draining,
+                    false => Coordination::Drained,
+                }),
+                ..Entry::clone(entry)
+            })
+        });
+        Change {
+            begin: begin.collect(),
+            end,
+            ..Change::default()
+        }
+    }
+
+    pub(super) fn drained(&self, server: ServerId) -> Option<Change> {
+        let is_deleted = self.live.entry(server)?.is_deleted();
+        is_deleted.then(|| self.delete(&[server], Some(server)))
+    }
+}
