@@ -43,27 +43,38 @@ impl Shop {
     fn await_status(&self, part: &str) {
         until(part, || self.0.status().to_text().find(part));
     }
+}
 
-    /// Adds hosts that run this program. Returns their processes, and the addresses of all hosts.
-    fn grow(&self, program: &Path, count: usize) -> (Vec<Process>, Vec<SocketAddr>) {
-        let addresses = free_addresses(count);
-        let hosts = addresses.iter().enumerate().map(|(number, address)| {
-            let data = self.0.folder.path().join(format!("new{number}"));
-            let file = data.with_extension("join");
-            fs::write(&file, self.kernel(&format!("invite new{number}"))).unwrap();
-            let mut join = Command::new(program);
-            join.args(["kernel", "join"]).arg(file);
-            join.args(["--with-parent", "--listen", &address.to_string(), "--data"]);
-            join.arg(&data).env("CMSL_BALANCE_SECONDS", "1");
-            let mut host = Process::spawn_logged(&mut join, &data.with_extension("log"));
-            host.wait_until_listening();
-            host
-        });
-        (
-            hosts.collect(),
-            [&self.0.addresses[..], &addresses].concat(),
+/// Adds hosts that run this program. Returns their processes, and the addresses of all hosts.
+pub fn add_hosts(
+    cluster: &CompiledCluster,
+    program: &Path,
+    count: usize,
+) -> (Vec<Process>, Vec<SocketAddr>) {
+    let addresses = free_addresses(count);
+    let hosts = addresses.iter().enumerate().map(|(number, address)| {
+        let data = cluster.folder.path().join(format!("new{number}"));
+        let file = data.with_extension("join");
+        fs::write(
+            &file,
+            cluster
+                .operate(program, &format!("invite new{number}"))
+                .expect_status(0)
+                .stdout,
         )
-    }
+        .unwrap();
+        let mut join = Command::new(program);
+        join.args(["kernel", "join"]).arg(file);
+        join.args(["--with-parent", "--listen", &address.to_string(), "--data"]);
+        join.arg(&data).env("CMSL_BALANCE_SECONDS", "1");
+        let mut host = Process::spawn_logged(&mut join, &data.with_extension("log"));
+        host.wait_until_listening();
+        host
+    });
+    (
+        hosts.collect(),
+        [&cluster.addresses[..], &addresses].concat(),
+    )
 }
 
 fn partitions(status: &ClusterStatus) -> Vec<&ServerView> {
@@ -161,7 +172,7 @@ fn commands_treat_the_partitions_as_one_server() {
     let one = partitions(&status)[2].about.server.0;
     let refused = shop.0.operate(&FIRST, &format!("delete {one}")).stderr;
     assert!(refused.contains("all 4 partitions"), "{refused}");
-    shop.kernel("delete carts --force");
+    shop.kernel("delete carts --yes");
     until("no partition", || {
         partitions(&shop.0.status()).is_empty().then_some(())
     });
@@ -231,7 +242,7 @@ fn grow_under_load(program: &Path, keys: u64) -> u64 {
     let before = bytes_on(&shop.0.status(), 0);
 
     let load = shop.begin("load");
-    let (_hosts, addresses) = shop.grow(program, 3);
+    let (_hosts, addresses) = add_hosts(&shop.0, program, 3);
     await_even_spread(&addresses);
     shop.says("order stop");
     assert_eq!(output_of(load), "done");

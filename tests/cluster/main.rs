@@ -1,5 +1,6 @@
 //! Tests of kernels as real processes, which are killed, restarted and misused.
 
+mod atomic;
 mod backoff;
 mod backup;
 mod blobs;

@@ -49,6 +49,7 @@ fn main() {
     cmsl_codegen::build::compile("tests/values.cmsl");
     cmsl_codegen::build::compile("tests/costs/costs.cmsl");
     cmsl_codegen::build::compile("tests/replay/replayed.cmsl");
+    cmsl_codegen::build::compile("tests/service/blocks.cmsl");
     cmsl_codegen::build::compile("tests/service/edited.cmsl");
     cmsl_codegen::build::compile("tests/service/files.cmsl");
     cmsl_codegen::build::Options::new()

@@ -10,6 +10,8 @@ fn main() {
             "echo",
             "farm::account",
             "farm::inbox",
+            "farm::transfer",
+            "farm::wallet",
             "panel",
             "shelf",
             "blobs/files",

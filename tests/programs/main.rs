@@ -6,7 +6,8 @@
 //! - `// args: …` gives the arguments, and `// status: …` the exit status (default 0);
 //! - `// stderr: …` gives a string that must occur on standard error;
 //! - `// hosts: 1` or `// hosts: 4` restricts the program to that number of hosts;
-//! - `// not byzantine: …` names the rule that changes the output under `model byzantine`.
+//! - `// not byzantine: …` names the rule that changes the output under `model byzantine`;
+//! - `// not logical: …` names the rule that excludes `protocol logical`.
 //!
 //! A program runs on one host and, if it has server classes, on a cluster of four, with the same
 //! output. A program that runs on four hosts runs there a second time, with `protocol logical` and

@@ -300,5 +300,5 @@ fn names(place: &Place<'_>, scope: &Scope<'_>, proposals: &mut CompletionItems) 
     let every = "for every ${1:i}, 0 <= ${1:i} < ${2:n}, {\n\t$0\n}";
     proposals.add_snippet("for every", SNIPPET, every);
     // These words are not reserved, so a name of the program takes precedence.
-    proposals.add_all(["after", "every", "record", "when"], KEYWORD);
+    proposals.add_all(["after", "atomic", "every", "record", "when"], KEYWORD);
 }

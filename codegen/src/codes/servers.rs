@@ -297,8 +297,9 @@ rules! {
     /// again.
     ///
     /// To rule deadlocks out, let calls go in one direction only. For example, an atomic function can call both
-    /// accounts, which call nobody. It also undoes the withdrawal if the deposit fails. The check considers classes, not individual servers, so it also reports
-    /// servers of one class that form a tree.
+    /// accounts, which call nobody. It also undoes the withdrawal if the deposit fails.
+    ///
+    /// The check considers classes, not individual servers, so it also reports servers of one class that form a tree.
     MUTUAL_WAIT = "W0517" Warning "servers may wait for each other";
 
     /// A server with `model byzantine` has a replica on every host of its cluster, so there is nothing

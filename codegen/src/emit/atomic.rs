@@ -9,11 +9,10 @@ use super::arguments::{types, values};
 use super::attempt::Jumps;
 use super::body::{Attempt, BodyEmitter, Scope};
 use super::code::{Code, Cx, cx_of};
-use super::external::elsewhere;
 use super::literal::string;
 use super::name::ident;
 use super::ty::is_copy;
-use crate::ir::{Block, CallTarget, Dispatch, Expr, ExprKind, Function, FunctionId, Type};
+use crate::ir::{Block, Dispatch, Expr, ExprKind, Function, FunctionId, Type};
 
 impl BodyEmitter<'_> {
     pub(super) fn atomic(&mut self, restore: &Block, body: &Block) -> TokenStream {
@@ -121,25 +120,17 @@ impl Emitter<'_> {
         let (program, function) = (self.program, self.program.function(id));
         let name = string(&program.qualified(&function.name, function.module));
         let result = string(&program.called_type(function.result));
-        let parameters = Vec::from_iter(program.parameters_of(CallTarget::Function(id)));
-        let names =
-            Vec::from_iter((0..parameters.len()).map(|it| ident(&format!("argument_{it}"))));
-        let (pattern, types) = (
-            values(&names),
-            types(parameters.iter().map(|it| self.ty(it.1, elsewhere()))),
-        );
-        let (module, own, root) = (
-            self.module_path(function.module),
-            self.names.function(id),
-            self.root(),
-        );
+        let places = 0..function.body.parameters;
+        let names = Vec::from_iter(places.map(|it| ident(&format!("argument_{it}"))));
+        let pattern = values(&names);
+        let (module, own) = (self.module_path(function.module), self.names.function(id));
         quote! {
             &cmsl_runtime::object::atomic::AtomicFunction {
                 name: #name,
                 result: #result,
                 plan: |invocation, cx| {
-                    cmsl_runtime::object::atomic::plan(invocation, cx, |call, cx: &mut #root Context| {
-                        let #pattern: #types = call.arguments(cx)?;
+                    cmsl_runtime::object::atomic::plan(invocation, cx, |call, cx| {
+                        let #pattern = call.arguments(cx)?;
                         #module #own(#(#names,)* cx).map(std::mem::drop)
                     })
                 },

@@ -58,6 +58,8 @@ pub struct Case {
     only: Option<Place>,
     /// The rule for which the program prints something else under `model byzantine`.
     not_byzantine: Option<String>,
+    /// Whether the program uses something that `protocol logical` does not support.
+    not_logical: bool,
     expected: Expected,
 }
 
@@ -111,6 +113,7 @@ impl Case {
             stderr: None,
             only: None,
             not_byzantine: None,
+            not_logical: false,
             expected: Expected::Text(String::new()),
         }
     }
@@ -136,6 +139,7 @@ impl Case {
             status: said("status").map_or(0, |status| status.parse().unwrap()),
             stderr: said("stderr"),
             not_byzantine: said("not byzantine"),
+            not_logical: said("not logical").is_some(),
             only: said("hosts").map(|hosts| match hosts.as_str() {
                 "1" => Place::One,
                 "4" => Place::Four,
@@ -152,6 +156,7 @@ impl Case {
     /// Returns whether the program should run in `place`.
     pub fn runs_on(&self, place: Place) -> bool {
         match self.only {
+            _ if place == Place::Logical && self.not_logical => false,
             _ if place == Place::Byzantine => !self.servers.is_empty(),
             Some(Place::Four) => place != Place::One,
             Some(only) => only == place,

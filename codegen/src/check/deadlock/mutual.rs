@@ -102,7 +102,7 @@ fn describe(program: &Program, cycle: &[(usize, Step)]) -> Option<Diagnostic> {
             name(next)
         ),
     };
-    let help = "let calls go in one direction only, or let the outermost caller repeat a call that raises `reentrant_call`";
+    let help = "let calls go in one direction only, call both servers from an `atomic` function, or let the outermost caller repeat a call that raises `reentrant_call`";
     let diagnostic = Diagnostic::new(servers::MUTUAL_WAIT, first.1.span, message)
         .note(say(&first.1))
         .help(help);

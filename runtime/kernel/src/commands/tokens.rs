@@ -27,8 +27,8 @@ pub(super) fn subcommand() -> clap::Command {
     let about = "Print a new bearer token for the HTTP gateway, or list the tokens";
     let form = "BIN kernel token [NAME] (--data FOLDER | --cluster CLUSTER)\n                        \
                 [--allow PATTERN]… [--read-only] [--from-file FILE] [--retire]";
-    let allow = "Permit CLASS/NAME/METHOD or blobs/STORE/NAME, in which each part\n\
-                 may end with `*`. `status` permits the status page, and `*` everything";
+    let allow = "Permit CLASS/NAME/METHOD, /FUNCTION or blobs/STORE/NAME, in which each\n\
+                 part may end with `*`. `status` permits the status page, and `*` everything";
     let options = [
         option("allow", "PATTERN", allow).action(ArgAction::Append),
         switch("read-only", "Permit only requests that change nothing"),

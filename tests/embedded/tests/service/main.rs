@@ -1,6 +1,7 @@
 //! The module that a Rust service includes.
 #![expect(clippy::unwrap_used, reason = "it is a test")]
 
+mod atomic;
 mod backoff;
 mod blobs;
 mod byzantine;
@@ -24,6 +25,7 @@ use bank::{AccountClient, Cluster};
 use std::time::Duration;
 
 cmsl_runtime::include!("bank");
+cmsl_runtime::include!("blocks");
 cmsl_runtime::include!("edited");
 cmsl_runtime::include!("files");
 cmsl_runtime::include!("values");

@@ -5,6 +5,7 @@ mod access;
 mod blobs;
 mod browser;
 mod client;
+mod functions;
 mod hosts;
 mod keyed;
 mod limits;
