@@ -126,12 +126,12 @@ fn keys_timers_and_waiting_calls_survive_restarts_and_a_restore() {
 
     let file = shop.0.data(0).with_extension("backup");
     let file = file.display();
-    shop.kernel(&format!("backup {file} --consistent"));
     for selection in ["", " --servers carts,shop"] {
+        shop.kernel(&format!("backup {file} --consistent{selection}"));
         let mut new = Shop(CompiledCluster::prepare(1));
         let address = new.0.addresses[0];
         new.kernel(&format!(
-            "restore {file} --name a --listen {address}{selection}"
+            "restore {file} --name a --listen {address}"
         ));
         let mut run = Command::new(&*FIRST);
         run.args(["kernel", "run", "--data"]).arg(new.0.data(0));

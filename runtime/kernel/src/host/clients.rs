@@ -315,9 +315,7 @@ impl Host {
         // Until the clocks of the other hosts are known, a method could read a local clock that is
         // far ahead.
         let is_early = !self.time.clocks.are_known() && request.server != ServerId::DIRECTORY;
-        let awaits_version = is_of_block(method)
-            && self.upgrade.active < KEYED_VERSION
-            && self.shared().expected_version >= KEYED_VERSION;
+        let awaits_version = is_of_block(method) && self.may_soon_have(KEYED_VERSION);
         if is_early || awaits_version || self.drains(request.server, is_under_way) {
             return Some(ToClient::Redirect {
                 request,

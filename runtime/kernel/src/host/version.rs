@@ -113,6 +113,13 @@ impl Host {
         self.shared().expected_version = expected;
     }
 
+    /// Whether a version is not active, but may be about to be. A host that has just started cannot tell yet.
+    pub(super) fn may_soon_have(&self, version: u16) -> bool {
+        let has_just_started = self.seen.now.since(self.started) < Duration::from_secs(2);
+        self.upgrade.active < version
+            && (has_just_started || self.shared().expected_version >= version)
+    }
+
     /// Returns the versions of all hosts, if all are reachable. `unheard` stands in for a host that has sent
     /// no heartbeat yet.
     fn all_versions(&self, unheard: Option<Versions>) -> Option<Vec<Versions>> {

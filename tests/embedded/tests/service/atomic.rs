@@ -5,8 +5,8 @@ mod history;
 use crate::SECOND;
 use crate::blocks::testing::{self, TestCluster};
 use crate::blocks::{
-    AgentClient, AgentError, AppendBothError, Cluster, JournalClient, Keyed, Reads, TransactError,
-    append_both, transact,
+    AgentClient, AgentError, AppendBothError, AppendCountError, Cluster, JournalClient, Keyed, Reads, TransactError,
+    append_both, append_count, transact,
 };
 use cmsl_runtime::random::Random;
 use history::{Lists, Transaction};
@@ -268,4 +268,43 @@ async fn caller_reads_its_own_block_at_any_replica() {
             assert_eq!(journal.numbers().await.unwrap().last(), Some(&number));
         }
     }
+}
+
+#[tokio::test]
+async fn repetition_gets_its_result_although_a_trial_now_fails() {
+    let (cluster, [one, other]) = apart().await;
+    let call = |id| append_count(&cluster, &one, &other).request_id(id);
+    assert_eq!(call("id").await, Ok(2));
+    other.clone().delete().await.unwrap();
+    assert_eq!(call("id").await, Ok(2));
+    assert!(matches!(
+        call("new").await,
+        Err(AppendCountError::ServerFailed(_))
+    ));
+}
+
+#[tokio::test]
+async fn method_that_is_stopped_inside_a_block_leaves_no_attempt() {
+    let (cluster, [one, _]) = apart().await;
+    let agent = AgentClient::create(&cluster).await.unwrap();
+    assert!(matches!(
+        agent.hoard(&one).await,
+        Err(AgentError::Other(it)) if it.class == "resource_exhausted"
+    ));
+    agent.pass(&one, 2).await.unwrap();
+    assert_eq!(one.numbers().await.unwrap(), [1, 2]);
+}
+
+#[tokio::test]
+async fn first_block_of_a_home_ends_while_the_directory_is_unavailable() {
+    let (cluster, [one, other]) = apart().await;
+    for host in ["host3", "host4", "host5"] {
+        cluster.kill(host);
+    }
+    let block = tokio::spawn(append_both(&cluster, &other, &one, 2));
+    cluster.advance(60 * SECOND).await;
+    assert!(block.is_finished());
+    assert!(block.await.unwrap().is_err());
+    cluster.restart("host3");
+    assert_eq!(append_both(&cluster, &other, &one, 3).await, Ok(2));
 }

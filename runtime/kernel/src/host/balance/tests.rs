@@ -189,6 +189,20 @@ fn partitions_and_their_leaders_are_even_whatever_else_the_hosts_run() {
 }
 
 #[test]
+fn leaders_of_partitions_are_even_if_that_takes_a_chain_of_handovers() {
+    let placement = [[3, 4, 5]; 5].into_iter().chain([[1, 3, 5], [0, 2, 4]]);
+    let placement = placement.chain([[1, 2, 0], [2, 0, 1], [0, 1, 2], [1, 2, 0], [2, 0, 1]]);
+    let partitions = array(&[], 12, Layout::Keyed).into_iter().zip(placement);
+    let partitions = partitions.map(|(entry, hosts)| Entry {
+        hosts: ids(&hosts),
+        ..entry
+    });
+    let leaders = partition_leaders(&catalogue(partitions.collect()));
+    let leaders = Vec::from_iter(leaders.values().map(|host| vec![host.0]));
+    assert_eq!(loads(&leaders, 6), [2; 6]);
+}
+
+#[test]
 fn some_servers_never_move() {
     let legacy = Entry {
         affinity: None,
