@@ -130,9 +130,7 @@ fn keys_timers_and_waiting_calls_survive_restarts_and_a_restore() {
         shop.kernel(&format!("backup {file} --consistent{selection}"));
         let mut new = Shop(CompiledCluster::prepare(1));
         let address = new.0.addresses[0];
-        new.kernel(&format!(
-            "restore {file} --name a --listen {address}"
-        ));
+        new.kernel(&format!("restore {file} --name a --listen {address}"));
         let mut run = Command::new(&*FIRST);
         run.args(["kernel", "run", "--data"]).arg(new.0.data(0));
         new.0.spawn(0, &mut run);

@@ -199,11 +199,11 @@ pub fn function<T: Value, S: AnyStore + ?Sized>(
     mut body: impl FnMut(&mut Context<S>) -> Outcome<T>,
 ) -> Outcome<T> {
     if S::erased(cx).atomic.function.is_some() {
-        function::begin_attempt(S::erased_mut(cx))?;
+        function::begin_attempt(home, S::erased_mut(cx))?;
         let outcome = body(cx);
         let cx = S::erased_mut(cx);
         let reply = outcome.and_then(|value| crate::answer(&value, cx));
-        function::end_attempt(home, reply, cx);
+        function::end_attempt(reply, cx);
         return Err(Raised::stopped());
     }
     match run(home, cx, &mut body)? {

@@ -85,6 +85,9 @@ fn references(object: &dyn Object, place: Option<usize>) -> Vec<Handle> {
 /// The objects of a state, by class number.
 type Objects = BTreeMap<u32, Vec<Handle>>;
 
+/// The objects to read in place of those with these ids.
+type Copies = BTreeMap<u64, Handle>;
+
 impl Heap {
     /// Checks the state against this program's rules, and adds a warning for each invariant and
     /// initial value that is newer than the stored objects.
@@ -100,7 +103,8 @@ impl Heap {
         if !has_new && outdated.is_empty() {
             return Ok(());
         }
-        let objects = self.reachable();
+        let (present, before) = (Copies::new(), self.before_images());
+        let objects = self.reachable(&present);
         let mut inverses = BTreeSet::new();
         for &number in objects.keys() {
             let Some(class) = self.class_at(number) else {
@@ -124,7 +128,15 @@ impl Heap {
                 }
             }
         }
-        let Some((own, other)) = self.one_sided(&objects, &inverses) else {
+        // Prepared blocks may still be aborted.
+        let restored = || {
+            let objects = (!before.is_empty()).then(|| self.reachable(&before))?;
+            self.one_sided(&objects, &before, &inverses)
+        };
+        let Some((own, other)) = self
+            .one_sided(&objects, &present, &inverses)
+            .or_else(restored)
+        else {
             return Ok(());
         };
         let what = format!("`{own}` and `{other}` are inverses, but disagree in stored objects");
@@ -161,13 +173,13 @@ impl Heap {
 
     /// Returns the objects reachable from the root. Garbage is excluded, because it may violate any
     /// rule.
-    fn reachable(&self) -> Objects {
+    fn reachable(&self, copies: &Copies) -> Objects {
         let mut met = BTreeSet::new();
         let mut objects = Objects::new();
         let mut open: Vec<Handle> = self.root().into_iter().collect();
         while let Some(handle) = open.pop() {
             if met.insert(handle.id)
-                && let Some(object) = self.object(handle)
+                && let Some(object) = self.object(*copies.get(&handle.id).unwrap_or(&handle))
                 && let Some(class) = self.class_number(object.class_name())
             {
                 open.extend(references(object, None));
@@ -182,6 +194,7 @@ impl Heap {
     fn one_sided(
         &self,
         objects: &Objects,
+        copies: &Copies,
         relations: &BTreeSet<&str>,
     ) -> Option<(&'static str, &'static str)> {
         let mut links: BTreeMap<(&str, &str), BTreeSet<(u64, u64)>> = BTreeMap::new();
@@ -192,7 +205,8 @@ impl Heap {
             for &(place, own, other) in inverses.iter().filter(|it| relations.contains(it.1)) {
                 let pairs = links.entry((own, other)).or_default();
                 for handle in handles {
-                    let members = self.object(*handle).map(|it| references(it, Some(place)));
+                    let object = self.object(*copies.get(&handle.id).unwrap_or(handle));
+                    let members = object.map(|it| references(it, Some(place)));
                     let members = members.into_iter().flatten();
                     pairs.extend(members.map(|member| (handle.id, member.id)));
                 }

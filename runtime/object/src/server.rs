@@ -257,7 +257,11 @@ impl Replica {
         } else {
             Expected::Stored
         };
-        if let Some(repeated) = id.and_then(|(id, hash)| self.stored_reply(id, hash, expected)) {
+        if let Some(mut repeated) = id.and_then(|(id, hash)| self.stored_reply(id, hash, expected))
+        {
+            if blocks::result_type(call).is_some() {
+                blocks::ask_for_refresh(&mut repeated.reply);
+            }
             self.heap_mut().push_empty_record();
             self.replies.push(None);
             return repeated;

@@ -6,7 +6,7 @@ use super::observe::MethodName;
 use super::request::{Request, late};
 use cmsl_base::clock::Time;
 use cmsl_base::identity::ServerId;
-use cmsl_client::call::atomic::{BEGIN, NEEDS_REFRESH};
+use cmsl_client::call::atomic::{BEGIN, NEEDS_REFRESH, NOT_STORED};
 use cmsl_client::call::queued::Standing;
 use cmsl_client::call::{REFRESH, RESULT};
 use cmsl_client::{CallError, Reply};
@@ -43,23 +43,44 @@ pub(super) async fn run(cluster: Cluster, call: FunctionCall) -> Result<Reply, C
             Ok(((function.plan)(&invocation, cx), retries))
         });
         let attempt = backend.wait(deadline, attempt).await.ok_or_else(expired)?;
-        let (planned, mut so_far) = attempt.map_err(|it| CallError::ServerFailed(it.message))?;
-        let body = match planned {
-            Planned::Failed(error) => return Err(error),
-            Planned::Reply(reply) => reply.into(),
-            Planned::Conflict => Standing::Conflict.to_reply().into(),
-            Planned::Begin {
-                home,
-                arguments,
-                participants,
-            } => {
-                let begin = Request {
-                    id: request.map(|(id, _)| id),
-                    timeout: call.timeout.map(|_| deadline.since(backend.now())),
-                    ..Request::new(home, BEGIN, arguments)
-                };
-                commit(&cluster, function.name, begin, &participants).await?
-            }
+        let (mut planned, mut so_far) =
+            attempt.map_err(|it| CallError::ServerFailed(it.message))?;
+        let begin = |home, arguments: Vec<u8>| Request {
+            id: request.map(|(id, _)| id),
+            timeout: call.timeout.map(|_| deadline.since(backend.now())),
+            ..Request::new(home, BEGIN, arguments)
+        };
+        let body = loop {
+            planned = match planned {
+                Planned::Failed(error) => return Err(error),
+                Planned::Reply(reply) => break reply.into(),
+                Planned::Conflict => break Standing::Conflict.to_reply().into(),
+                Planned::Begin {
+                    home,
+                    arguments,
+                    participants,
+                } => {
+                    break commit(
+                        &cluster,
+                        function.name,
+                        begin(home, arguments),
+                        &participants,
+                    )
+                    .await?;
+                }
+                Planned::Repeated {
+                    home,
+                    arguments,
+                    otherwise,
+                } => {
+                    let stored =
+                        commit(&cluster, function.name, begin(home, arguments), &[]).await?;
+                    if *stored != NOT_STORED {
+                        break stored;
+                    }
+                    *otherwise
+                }
+            };
         };
         match Standing::of(&body) {
             None => return outcome(body),
@@ -85,13 +106,17 @@ async fn commit(
     participants: &[ServerId],
 ) -> Result<Arc<[u8]>, CallError> {
     let name = |method| MethodName { class: "", method };
+    let timeout = begin.timeout;
     let reply = call::run(cluster.clone(), name(function), begin).await?;
     let Some(outcome) = reply.body.strip_prefix(&[NEEDS_REFRESH]) else {
         return Ok(reply.body);
     };
     for &server in participants {
         // The function has committed, so the failure of a participant must not be reported as its own.
-        let refresh = Request::new(server, REFRESH, Vec::new());
+        let refresh = Request {
+            timeout,
+            ..Request::new(server, REFRESH, Vec::new())
+        };
         let _ = call::run(cluster.clone(), name("refresh"), refresh).await;
     }
     Ok(outcome.into())

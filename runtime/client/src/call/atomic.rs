@@ -23,6 +23,9 @@ pub const STEP: u64 = READ_ONLY - 33;
 /// with this byte.
 pub const NEEDS_REFRESH: u8 = 0x76;
 
+/// The outcome in a [`Begin`] that only asks for the reply under its request id, and the answer if there is none.
+pub const NOT_STORED: [u8; 1] = [0x77];
+
 /// Maximum number of servers and partitions that a block calls.
 pub const PARTS_MAX: usize = 32;
 /// Maximum number of calls in a block.

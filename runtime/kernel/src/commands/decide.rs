@@ -46,8 +46,8 @@ pub fn decide(cluster: &Contact, decision: Decision) -> Result<String, CommandEr
         Vec::from_iter(participants.iter().map(|it| it.about.server.to_string())).join(", ");
     if decision.confirmation == Confirmation::Missing {
         return Err(CommandError::Refused(format!(
-            "this would {verb} the blocks of {home} in {names}, whatever {home} has decided. If it \
-             ever returns with another decision, those blocks are only partly done. Nothing was \
+            "this would {verb} the blocks of {home} in {names}, whatever {home} has decided. A \
+             block that has ended otherwise in {home} or in another server is then only partly done. Nothing was \
              changed. Repeat the command with --yes to {verb} them."
         )));
     }

@@ -5,9 +5,14 @@ use crate::commands::rollback::Confirmation;
 use cmsl_base::identity::{KEYED_VERSION, ServerId};
 use cmsl_client::call::directory::DirectoryCall;
 use cmsl_client::contact::Contact;
-use cmsl_net::status::Availability;
+use cmsl_client::world;
+use cmsl_net::status::{Availability, ClusterStatus, ServerView};
+use std::time::Duration;
 
 use crate::commands::polling::{named, status_of};
+
+/// Time after which the status names the home of each lock that has not been released.
+const LOCKS_SHOW_THEIR_HOMES: Duration = Duration::from_secs(6);
 
 /// Deletes a server, even if its replicas are lost.
 ///
@@ -36,19 +41,53 @@ pub fn delete(
              command with --yes to delete it."
         )));
     }
+    let lost = lost_partitions(cluster, &status, view)?;
     let deleted = cluster.connector().with(|client| client.delete(&[server]));
     deleted.map_err(CommandError::Call)?;
     // The home of atomic blocks normally finishes them first.
-    let partitions = status.with_all_partitions(view).into_iter();
-    let lost = partitions.filter(|it| it.availability == Availability::Unavailable);
-    for lost in lost
-        .filter(|_| status.byzantine.is_none() && status.cluster_version() >= Some(KEYED_VERSION))
-    {
-        let call = DirectoryCall::Drained(lost.about.server);
+    for lost in lost {
+        let call = DirectoryCall::Drained(lost);
         let told = cluster
             .connector()
             .with(|client| client.tell_directory(&call));
         told.map_err(CommandError::Call)?;
     }
     Ok(format!("deleted {title} ({servers})"))
+}
+
+/// Returns the server or its partitions if they are unavailable, and so cannot finish their atomic blocks.
+/// Fails if one of those blocks holds a lock.
+fn lost_partitions(
+    cluster: &Contact,
+    status: &ClusterStatus,
+    view: &ServerView,
+) -> Result<Vec<ServerId>, CommandError> {
+    if status.byzantine.is_some() || status.cluster_version() < Some(KEYED_VERSION) {
+        return Ok(Vec::new());
+    }
+    let is_unavailable = |it: &ServerView| it.availability == Availability::Unavailable;
+    let partitions = status.with_all_partitions(view).into_iter();
+    let mut lost = Vec::from_iter(
+        partitions
+            .filter(|it| is_unavailable(it))
+            .map(|it| it.about.server),
+    );
+    let has_locks = |it| status.block_health(it).prepared_blocks > 0;
+    if lost.is_empty() || !status.servers.iter().any(has_locks) {
+        return Ok(lost);
+    }
+    world::sleep(LOCKS_SHOW_THEIR_HOMES);
+    let status = status_of(cluster, &cluster.access())?;
+    lost.retain(|it| status.server(*it).is_some_and(is_unavailable));
+    let mut homes = status
+        .servers
+        .iter()
+        .flat_map(|it| status.block_health(it).overdue_homes);
+    match homes.find(|it| lost.contains(it)) {
+        None => Ok(lost),
+        Some(home) => Err(CommandError::Refused(format!(
+            "{home} is unavailable, and only it knows whether the atomic blocks that hold locks in other \
+             servers have committed. Nothing was changed. Bring it back, or run `kernel decide` first."
+        ))),
+    }
 }

@@ -10,6 +10,7 @@ use crate::fatal::Fatal;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{Caller, HostId, RequestId, ServerId};
 use cmsl_base::wire::Wire;
+use cmsl_client::call::NO_SPACE;
 use cmsl_client::call::atomic::{Message, Step, StepResult};
 use cmsl_client::call::directory::DirectoryCall;
 use cmsl_object::{Agenda, LockEvents};
@@ -33,6 +34,8 @@ pub(super) struct Blocks {
     abandoned: Vec<RequestId>,
     /// The version of the agenda that the coordinator has followed.
     followed: Option<Arc<Agenda>>,
+    /// Whether the directory had registered the home when the coordinator was created.
+    is_registered: bool,
     /// While the home waits for the directory: the time of the next check, and of the last call.
     poll_at: Option<Time>,
     asked_at: Option<Time>,
@@ -172,6 +175,9 @@ impl Replica {
         }
         loop {
             self.follow_records(cx);
+            if cx.lacks_disk_space {
+                self.refuse_prepares(cx);
+            }
             let generation = || self.machine.next_generation(Caller::Server);
             let new_session = || Caller::Server.session(generation(), cx.seeds.bits() >> 8);
             let Some(blocks) = &mut self.blocks else {
@@ -199,6 +205,31 @@ impl Replica {
                     self.step(Input::Request(request), cx)?;
                 }
             }
+        }
+    }
+
+    /// Votes against the blocks that have yet to be prepared. A vote against a block needs no command.
+    fn refuse_prepares(&mut self, cx: &mut HostContext<'_>) {
+        let participant = self.entry.id;
+        let blocks = self.blocks.iter_mut();
+        for ((home, number), host) in blocks.flat_map(|it| it.steps.take_prepares()) {
+            let why = format!(
+                "an atomic block {NO_SPACE}s of its server {} lack disk space",
+                self.entry.class
+            );
+            let message = Message::Vote {
+                participant,
+                number,
+                result: StepResult::No(cmsl_object::exhausted(&why)),
+                reads_any: false,
+            };
+            let outgoing = Outgoing {
+                server: home,
+                host,
+                message,
+            };
+            cx.for_host
+                .push((participant, ForHost::Block(Box::new(outgoing))));
         }
     }
 
@@ -231,11 +262,9 @@ impl Replica {
                 None => {}
             }
         }
-        if !matches!(
-            self.entry.coordination,
-            Some(Coordination::Active | Coordination::Draining)
-        ) {
-            return;
+        let is_registered = self.entry.coordination == Some(Coordination::Active) || is_draining;
+        if std::mem::replace(&mut blocks.is_registered, is_registered) != is_registered {
+            (blocks.coordinator, blocks.followed) = (Coordinator::default(), None);
         }
         if !(blocks.followed.as_ref()).is_some_and(|it| Arc::ptr_eq(it, &agenda)) {
             blocks.coordinator.follow(home, &agenda, cx.now);
@@ -245,6 +274,8 @@ impl Replica {
         for output in std::mem::take(&mut blocks.coordinator.outputs) {
             match output {
                 Output::Submit(step) => blocks.steps.add(step, None),
+                // The block is aborted if the directory does not answer in time.
+                Output::Ask(_, _, Step::Prepare(_)) if !is_registered => {}
                 Output::Ask(server, host, step) => {
                     let message = Message::Ask(step, cx.me);
                     let outgoing = Outgoing {

@@ -137,7 +137,7 @@ impl ClusterStatus {
                     .into(),
             ),
             ("blocked", self.blockage(server).into()),
-            ("overdue_locks", Json::array(&self.overdue_locks(server))),
+            ("overdue_locks", Json::array(self.overdue_locks(server))),
             ("timer_problems", Json::array(self.timer_problems(server))),
             ("state_lost", self.is_state_lost(server).into()),
             ("partition", self.partition(server).map(partition).into()),

@@ -155,6 +155,14 @@ impl Agenda {
         self.blocks.as_ref().map_or(0, |it| it.records.len())
     }
 
+    /// Iterates over the request ids of the undecided blocks. A block need not have one.
+    pub fn undecided(&self) -> impl Iterator<Item = Option<u128>> {
+        self.records_after(0).filter_map(|it| match &it.progress {
+            Progress::Undecided { request, .. } => Some(request.map(|(id, _)| id)),
+            Progress::Decided { .. } => None,
+        })
+    }
+
     pub(crate) fn is_undecided(&self, number: u64) -> bool {
         self.record(number)
             .is_some_and(|it| matches!(it.progress, Progress::Undecided { .. }))

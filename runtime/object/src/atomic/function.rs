@@ -9,7 +9,7 @@ use crate::store::{AnyStore, Store};
 use crate::{Context, append_trailer, exhausted};
 use cmsl_base::identity::ServerId;
 use cmsl_client::CallError;
-use cmsl_client::call::atomic::arguments_of;
+use cmsl_client::call::atomic::{NOT_STORED, arguments_of};
 use cmsl_client::call::method;
 
 /// An atomic function, as the compiler describes it.
@@ -65,10 +65,18 @@ pub enum Planned {
     Reply(Vec<u8>),
     Conflict,
     Failed(CallError),
+    /// The attempt has ended as `otherwise` says, but an earlier one with its request id may have committed.
+    /// These are the arguments of a `Begin` that asks the home.
+    Repeated {
+        home: ServerId,
+        arguments: Vec<u8>,
+        otherwise: Box<Planned>,
+    },
 }
 
 pub(super) struct Planning {
     invocation: Invocation,
+    home: Home,
     planned: Option<Planned>,
 }
 
@@ -83,6 +91,7 @@ pub fn plan<S: Store + Default>(
     erased.seed_random(super::retries::derived(invocation.retries.seed(), u64::MAX) as u64);
     erased.atomic.function = Some(Box::new(Planning {
         invocation: invocation.clone(),
+        home: Home::Any,
         planned: None,
     }));
     let call = [&method("").to_le_bytes()[..], &invocation.arguments].concat();
@@ -91,8 +100,9 @@ pub fn plan<S: Store + Default>(
         serve(&call.ok_or_else(|| misread("the call is empty"))?, cx)
     });
     let cx = S::erased_mut(cx);
-    let planned = cx.atomic.function.take().and_then(|it| it.planned);
-    planned.unwrap_or_else(|| match served {
+    let function = cx.atomic.function.take();
+    let (home, planned) = function.map_or((Home::Any, None), |it| (it.home, it.planned));
+    let planned = planned.unwrap_or_else(|| match served {
         Ok(outcome) => {
             let raised = outcome.err().unwrap_or_else(Raised::unreachable);
             Planned::Reply(encode_raised(&raised, cx))
@@ -101,18 +111,35 @@ pub fn plan<S: Store + Default>(
             "the atomic function `{}` has exceeded its limit of time or memory, and has changed nothing",
             invocation.function.name
         ))),
-    })
+    });
+    if invocation.request.is_none() || matches!(planned, Planned::Begin { .. } | Planned::Conflict)
+    {
+        return planned;
+    }
+    let empty = *Attempt::new(&invocation.retries);
+    match self::planned(empty, home, true, NOT_STORED.to_vec(), invocation) {
+        Ok(Planned::Begin {
+            home, arguments, ..
+        }) => Planned::Repeated {
+            home,
+            arguments,
+            otherwise: Box::new(planned),
+        },
+        _ => planned,
+    }
 }
 
 #[track_caller]
-pub(super) fn begin_attempt(cx: &mut Context) -> Outcome<()> {
+pub(super) fn begin_attempt(home: Home, cx: &mut Context) -> Outcome<()> {
     super::check_start(cx)?;
-    let function = cx.atomic.function.as_ref();
-    cx.atomic.attempt = function.map(|it| Attempt::new(&it.invocation.retries));
+    if let Some(function) = &mut cx.atomic.function {
+        function.home = home;
+        cx.atomic.attempt = Some(Attempt::new(&function.invocation.retries));
+    }
     Ok(())
 }
 
-pub(super) fn end_attempt(home: Home, reply: Outcome<Answer>, cx: &mut Context) {
+pub(super) fn end_attempt(reply: Outcome<Answer>, cx: &mut Context) {
     let discards = reply.is_err();
     // This exception invites a retry, so it must not be stored under the request id.
     if let (Err(raised), Some(attempt)) = (&reply, &mut cx.atomic.attempt)
@@ -122,7 +149,13 @@ pub(super) fn end_attempt(home: Home, reply: Outcome<Answer>, cx: &mut Context) 
     }
     let reply = reply.map_or_else(|raised| encode_raised(&raised, cx), |answer| answer.0);
     if let Some((attempt, function)) = cx.atomic.attempt.take().zip(cx.atomic.function.as_mut()) {
-        let planned = planned(*attempt, home, discards, reply, &function.invocation);
+        let planned = planned(
+            *attempt,
+            function.home,
+            discards,
+            reply,
+            &function.invocation,
+        );
         function.planned = Some(planned.unwrap_or_else(Planned::Failed));
     }
 }

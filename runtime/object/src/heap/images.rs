@@ -111,6 +111,12 @@ impl Heap {
         keys.map(String::as_str)
     }
 
+    /// Returns the copy that an abort would restore, for the id of each object that a block has changed.
+    pub(crate) fn before_images(&self) -> std::collections::BTreeMap<u64, Handle> {
+        let pairs = self.images.iter().flat_map(|(_, images)| &images.pairs);
+        pairs.map(|&(original, copy)| (original.id, copy)).collect()
+    }
+
     pub(super) fn resolve_images(&mut self, all: Unresolved) -> Result<(), Damaged> {
         for (block, new_keys, ids) in all {
             let handle = |id: Option<u64>| self.ids.at(id?);

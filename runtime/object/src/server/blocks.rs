@@ -17,8 +17,8 @@ use certify::conflict;
 use cmsl_base::wire::{Reader, Wire};
 use cmsl_client::call::RESULT;
 use cmsl_client::call::atomic::{
-    Age, BEGIN, BYTES_MAX, Begin, BlockId, NEEDS_REFRESH, Part, Prepare, STEP, Step, StepResult,
-    Tried, read_arguments,
+    Age, BEGIN, BYTES_MAX, Begin, BlockId, NEEDS_REFRESH, NOT_STORED, Part, Prepare, STEP, Step,
+    StepResult, Tried, read_arguments,
 };
 use cmsl_client::call::queued::{QUEUE_IS_FULL, Standing};
 use std::sync::Arc;
@@ -30,6 +30,9 @@ const RETURNED_BYTES_MAX: usize = BYTES_MAX;
 
 /// The age in nanoseconds from which an operator may decide a block.
 const OVERDUE_AFTER: i64 = 4_000_000_000;
+
+/// Stands for a lock while a call waits for the decisions of its own server.
+const DECISIONS: u64 = u64::MAX;
 
 /// What an execution has to do with locks. Each lock is named by a token of its key.
 #[derive(Debug, Default)]
@@ -67,6 +70,13 @@ pub(super) fn result_type(call: &[u8]) -> Option<&str> {
     Reader::new(call.strip_prefix(&BEGIN.to_le_bytes())?)
         .str()
         .ok()
+}
+
+/// Marks the stored result of a block. It does not record whether a participant has `reads any`.
+pub(super) fn ask_for_refresh(reply: &mut Vec<u8>) {
+    if reply.first() == Some(&RESULT) {
+        reply.insert(0, NEEDS_REFRESH);
+    }
 }
 
 fn keys_of(part: &Part) -> Vec<Queue> {
@@ -125,9 +135,8 @@ impl Replica {
 
     /// A method that calls a server could wait for a lock while it holds up the `Decide` that frees it.
     fn obstacle_to_blocks(&self, environment: &Environment) -> Option<Vec<u8>> {
-        let calls_servers = environment.connector.is_some() && !self.class.waits_for_no_lock;
         let why = match self.heap().root() {
-            _ if calls_servers => "it has a method that uses other servers",
+            _ if self.may_wait_for_lock(environment) => "it has a method that uses other servers",
             None => "the server has not been constructed",
             Some(_) => return None,
         };
@@ -136,6 +145,23 @@ impl Replica {
             self.class.name
         );
         Some(bad_cast(&why))
+    }
+
+    fn may_wait_for_lock(&self, environment: &Environment) -> bool {
+        environment.connector.is_some() && !self.class.waits_for_no_lock
+    }
+
+    /// Returns an execution in place of a call, if an edit has given a home such methods, and it has yet to
+    /// abort its blocks.
+    pub(super) fn await_decisions(&mut self, environment: &Environment) -> Option<Execution> {
+        let agenda = self.agendas.live();
+        let mut undecided = agenda
+            .filter(|_| self.may_wait_for_lock(environment))?
+            .undecided();
+        undecided.next()?;
+        drop(undecided);
+        self.lock_events.awaited = Some(DECISIONS);
+        Some(self.refused_with(raised("the server has undecided atomic blocks")))
     }
 
     /// Returns an execution that changes nothing, and leaves its request id unused.
@@ -188,6 +214,15 @@ impl Replica {
         changed: &mut Vec<Queue>,
         environment: &Environment,
     ) -> Execution {
+        if begin.outcome == NOT_STORED {
+            let (agenda, id) = (self.agendas.live(), environment.request_id);
+            let may_commit = agenda.is_some_and(|it| it.undecided().any(|it| it == id));
+            return self.refused_with(if may_commit {
+                conflict()
+            } else {
+                begin.outcome
+            });
+        }
         if begin.participants.is_empty() {
             return self.await_locks(&keys_of(&begin.home)).unwrap_or_else(|| {
                 (self.commit_own_part(&begin, None, changed, environment))
@@ -261,6 +296,9 @@ impl Replica {
         environment: &Environment,
     ) -> (Vec<u8>, StepResult) {
         let agenda = self.agendas.live().cloned().unwrap_or_default();
+        if self.may_wait_for_lock(environment) {
+            self.lock_events.released.push(DECISIONS);
+        }
         let result = match step {
             Step::Prepare(prepare) => match self.prepare(&prepare, environment) {
                 Ok(prepared) => return prepared,
@@ -397,7 +435,10 @@ impl Replica {
         };
         // Another attempt with the same request id may have committed since this one began.
         let expected = Expected::Type(Some(&begin.result_type));
-        if let Some(stored) = request.and_then(|(id, call)| self.stored_reply(id, call, expected)) {
+        if let Some(mut stored) =
+            request.and_then(|(id, call)| self.stored_reply(id, call, expected))
+        {
+            ask_for_refresh(&mut stored.reply);
             self.finish(number, stored.verdict, &stored.reply);
             return Err(StepResult::Done);
         }

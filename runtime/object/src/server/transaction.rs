@@ -45,6 +45,8 @@ impl Replica {
             }
             self.run(whole, caller, resolved, environment)
         });
+        // A method that was stopped inside a block has left its attempt behind.
+        self.dispatch.context_mut().atomic = crate::atomic::Running::default();
         self.spare_foreign_timers();
         if matches!(&outcome, Ok(Ok(Answer(reply))) if reply.is_empty()) {
             self.heap_mut().abandon();

@@ -197,6 +197,9 @@ impl Replica {
     }
 
     fn call_or_queue(&mut self, call: &[u8], environment: &Environment) -> Execution {
+        if let Some(execution) = self.await_decisions(environment) {
+            return execution;
+        }
         if self.agendas.live().is_some_and(|it| it.has_locks())
             && let Some(execution) = self.await_locks(&[Queue::of_call(call)])
         {

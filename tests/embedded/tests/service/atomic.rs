@@ -5,8 +5,8 @@ mod history;
 use crate::SECOND;
 use crate::blocks::testing::{self, TestCluster};
 use crate::blocks::{
-    AgentClient, AgentError, AppendBothError, AppendCountError, Cluster, JournalClient, Keyed, Reads, TransactError,
-    append_both, append_count, transact,
+    AgentClient, AgentError, AppendBothError, AppendCountError, Cluster, JournalClient, Keyed,
+    Reads, TransactError, append_both, append_count, transact,
 };
 use cmsl_runtime::random::Random;
 use history::{Lists, Transaction};
@@ -201,6 +201,7 @@ async fn function_fails_without_effect_while_a_participant_is_down() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 async fn calls_wait_at_a_lock_until_its_home_returns() {
     let mut waited = 0;
     for microseconds in (0..40).map(|it| it * 500) {
@@ -233,6 +234,7 @@ async fn calls_wait_at_a_lock_until_its_home_returns() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 async fn deleted_home_still_tells_a_participant_that_was_down() {
     let mut committed = 0;
     for microseconds in (0..40).map(|it| it * 500) {

@@ -72,6 +72,14 @@ pub(crate) fn partition_leaders(catalogue: &Catalogue) -> SortedMap<ServerId, Ho
                 }
             }
         }
+        while let Some(chain) = find_chain(&partitions, &chosen, &counts) {
+            for (place, host) in chain {
+                *counts.entry(host).or_default() += 1;
+                if let Some(old) = chosen[place].replace(host) {
+                    *counts.entry(old).or_default() -= 1;
+                }
+            }
+        }
         for (entry, leader) in partitions.iter().zip(chosen) {
             if let Some(leader) = leader {
                 *totals.entry(leader).or_default() += 1;
@@ -80,4 +88,41 @@ pub(crate) fn partition_leaders(catalogue: &Catalogue) -> SortedMap<ServerId, Ho
         }
     }
     leaders
+}
+
+/// Finds handovers that together move one leader to a host with at least two fewer, through other hosts.
+/// Each has the place of a partition and its new leader.
+fn find_chain(
+    partitions: &[&std::sync::Arc<Entry>],
+    leaders: &[Option<HostId>],
+    counts: &SortedMap<HostId, usize>,
+) -> Option<Vec<(usize, HostId)>> {
+    let count = |host: HostId| counts.get(&host).copied().unwrap_or(0);
+    let mut starts = Vec::from_iter(counts.keys().copied());
+    starts.order_by_key(|&it| (Reverse(count(it)), it));
+    // The handover through which each host was reached. One that a fuller host reaches needs no new search.
+    let mut reached = SortedMap::<HostId, Option<usize>>::new();
+    for start in starts {
+        let mut open = Vec::from_iter((!reached.contains_key(&start)).then_some(start));
+        reached.entry(start).or_default();
+        while let Some(mut host) = open.pop() {
+            if count(host) + 1 < count(start) {
+                let mut chain = Vec::new();
+                while let Some(place) = reached.get(&host).copied().flatten() {
+                    chain.push((place, host));
+                    host = leaders[place]?;
+                }
+                return Some(chain);
+            }
+            for place in (0..leaders.len()).filter(|it| leaders[*it] == Some(host)) {
+                for &next in &partitions[place].hosts {
+                    if !reached.contains_key(&next) {
+                        reached.insert(next, Some(place));
+                        open.push(next);
+                    }
+                }
+            }
+        }
+    }
+    None
 }

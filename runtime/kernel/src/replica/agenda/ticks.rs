@@ -134,8 +134,13 @@ impl Replica {
         let is_under_way = due == BACKLOG;
         let is_drained = self.may_call_servers()
             && (cx.stopping.refuses(is_under_way) || (cx.is_upgrading && !is_under_way));
+        // After an edit, a timer could wait for a lock that only this server's next decision releases.
+        let agenda = self.attendant.agenda.as_ref();
+        let must_decide =
+            self.may_call_servers() && agenda.is_some_and(|it| it.undecided().next().is_some());
         cx.clocks.are_known()
             && !is_drained
+            && !must_decide
             && !self.postpones_timers(cx)
             && (is_under_way || !cx.lacks_disk_space)
     }

@@ -73,6 +73,15 @@ impl Steps {
         }
     }
 
+    /// Removes each `Prepare` that is ready to be sent, and returns its block and the host that has asked.
+    pub fn take_prepares(&mut self) -> Vec<(BlockId, Option<HostId>)> {
+        let taken = self.ready.iter().filter_map(|key| match key {
+            Key::Prepare(block) => Some((*block, self.open.remove(key)?.1)),
+            _ => None,
+        });
+        taken.collect()
+    }
+
     /// Returns the requests to submit. `new_session` is called if there is no session.
     pub fn take_requests(&mut self, mut new_session: impl FnMut() -> u128) -> Vec<Request> {
         let mut requests = Vec::new();
