@@ -208,6 +208,11 @@ pub(crate) trait Policy {
         false
     }
 
+    /// Whether atomic blocks can call the server. Its leader must be able to park a request at a lock.
+    fn takes_blocks(&self) -> bool {
+        false
+    }
+
     /// Whether a replica has learnt of a later record from its peers. Its host must not close it on
     /// the evidence of this one.
     fn is_outdated(&self, _status: &Status) -> bool {

@@ -15,6 +15,7 @@ mod disturbances;
 mod failovers;
 mod ingredients;
 mod kiosks;
+mod purses;
 mod rounds;
 mod route;
 mod scenes;

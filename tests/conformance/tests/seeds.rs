@@ -304,6 +304,13 @@ fn randomly_chosen_features_work_together() {
 
 #[test]
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn atomic_blocks_work_with_other_features() {
+    let mix = "blocks,upgrade,restore,moves,full-disks,clock-resets";
+    assert_mix_conforms(1, &mix.parse().unwrap());
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn deadlocks_are_broken_where_all_replicas_execute() {
     for mix in ["protocols,nested,cycles", "byzantine,nested,cycles"] {
         assert_mix_conforms(1, &mix.parse().unwrap());

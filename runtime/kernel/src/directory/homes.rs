@@ -5,7 +5,7 @@
 //! replicas until its blocks are finished.
 
 use super::{Change, Directory, Entry};
-use cmsl_base::identity::{Replication, ServerId};
+use cmsl_base::identity::ServerId;
 use cmsl_base::wire_enum;
 use std::sync::Arc;
 
@@ -24,7 +24,7 @@ wire_enum!(Coordination, 1, "coordination of blocks" { 0 => Active, 1 => Drainin
 
 impl Entry {
     pub(crate) fn takes_blocks(&self) -> bool {
-        self.protocol.kind() == Replication::Executive
+        self.protocol.policy().takes_blocks()
             && self.creator().is_none()
             && self.id != ServerId::DIRECTORY
     }

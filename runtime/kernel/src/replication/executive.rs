@@ -143,6 +143,10 @@ impl Policy for Record {
         Vec::new()
     }
 
+    fn takes_blocks(&self) -> bool {
+        true
+    }
+
     fn has_replica(&self, entry: &Entry, host: HostId, incarnation: u64) -> bool {
         let position = entry.hosts.iter().position(|listed| *listed == host);
         // In-memory state is lost with the incarnation that held it.

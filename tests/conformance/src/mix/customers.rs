@@ -20,6 +20,9 @@ pub(super) fn start(bank: &Bank) {
     for _ in (0..2).filter(|_| bank.has(Ingredient::Plain)) {
         bank.spawn(super::kiosks::pay_at_random);
     }
+    for _ in (0..3).filter(|_| bank.has(Ingredient::Blocks)) {
+        bank.spawn(super::purses::move_at_random);
+    }
     if bank.has(Ingredient::Waiting) {
         for account in 0..IDLE {
             bank.spawn(move |bank| admit(bank, account));

@@ -43,10 +43,12 @@ pub(super) enum Ingredient {
     Abandon,
     /// Some customers of a Byzantine cluster pay through plain servers.
     Plain,
+    /// Atomic blocks move money between the keys of a keyed server.
+    Blocks,
 }
 
 /// Each ingredient, its name, and the percentage of seeds that choose it.
-const TABLE: [(Ingredient, &str, u64); 24] = [
+const TABLE: [(Ingredient, &str, u64); 25] = [
     (Ingredient::Protocols, "protocols", 50),
     (Ingredient::Byzantine, "byzantine", 6),
     (Ingredient::Nested, "nested", 80),
@@ -71,6 +73,7 @@ const TABLE: [(Ingredient, &str, u64); 24] = [
     (Ingredient::Crashes, "crashes", 50),
     (Ingredient::Abandon, "abandon", 30),
     (Ingredient::Plain, "plain", 70),
+    (Ingredient::Blocks, "blocks", 50),
 ];
 
 /// The ingredients that have no effect without another.
@@ -85,8 +88,12 @@ const NEEDS: [(Ingredient, Ingredient); 8] = [
     (Ingredient::EditedCondition, Ingredient::Upgrade),
 ];
 
-const NOT_BYZANTINE: [Ingredient; 3] =
-    [Ingredient::Protocols, Ingredient::Blobs, Ingredient::Moves];
+const NOT_BYZANTINE: [Ingredient; 4] = [
+    Ingredient::Blocks,
+    Ingredient::Protocols,
+    Ingredient::Blobs,
+    Ingredient::Moves,
+];
 
 /// The ingredients of a run of the mixed workload. As text, their names are separated by commas.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -9,7 +9,7 @@ use super::ingredients::{Ingredient, Ingredients};
 use super::route::{Hop, Way, encode, pick};
 use super::scenes::SCENES;
 use super::teller::Teller;
-use super::{Bank, Traffic, customers, kiosks, upgrade};
+use super::{Bank, Traffic, customers, kiosks, purses, upgrade};
 use crate::episodes::{byzantine, clocks, folders, hosts, load};
 use crate::operator::{Operator, SECOND, Step};
 use cmsl_runtime::value::Text;
@@ -53,6 +53,7 @@ pub(super) fn play(operator: &mut Operator, mix: Ingredients) -> Step {
         round(operator, bank, procedure)?;
         expect_answers(operator, bank)?;
         expect_orders_to_run(operator, bank, &orders)?;
+        purses::audit(operator, bank)?;
         if bank.has(Ingredient::Plain) {
             kiosks::expect_service(operator, bank)?;
         }
@@ -61,7 +62,8 @@ pub(super) fn play(operator: &mut Operator, mix: Ingredients) -> Step {
         kiosks::expect_construction(operator, bank)?;
         kiosks::end_a_grant(operator, bank)?;
     }
-    close(operator, bank)
+    close(operator, bank)?;
+    purses::audit(operator, bank)
 }
 
 pub(super) fn open(operator: &mut Operator, mix: Ingredients) -> Step<Bank> {
@@ -81,6 +83,9 @@ pub(super) fn open(operator: &mut Operator, mix: Ingredients) -> Step<Bank> {
         operator.insist("creating blobs", || {
             Teller::new(&bank).ask::<()>(0, "prepare")
         })?;
+    }
+    if bank.has(Ingredient::Blocks) {
+        purses::open(operator, &bank)?;
     }
     operator.await_health()?;
     Ok(bank)
