@@ -108,6 +108,7 @@ const EXPRESSIONS: &[Nested] = &[
 
 /// Statements that nest.
 const STATEMENTS: &[Nested] = &[
+    ("atomic_statement", "atomic {", "}"),
     ("block statement good_statement keyword_statement", "{", "}"),
     ("if_statement body condition", "if (a) ", ""),
     ("", "while (a) { ", "}"),

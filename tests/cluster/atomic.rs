@@ -147,19 +147,24 @@ fn operator_decides_the_blocks_of_a_lost_home() {
     let (home, other) = (id("home"), id("other"));
     // `transfer` has its home at its first parameter.
     let mut client = bank.begin("shuttle");
-    let is_locked = |bank: &Bank| {
-        let status = cmsl_runtime::status::ask(&bank.0.addresses[..1]).ok()?;
-        Some(status.block_health(status.server(other)?).prepared_blocks > 0)
-    };
     until("a lock that stays", || {
-        bank.0.signal(1, Signal::STOP);
-        let stays = is_locked(&bank) == Some(true) && is_locked(&bank) == Some(true);
+        let issued = || Some(bank.0.status().server(other)?.issued);
+        let before = until("the participant", issued);
+        until("transfers", || issued().filter(|it| *it > before + 20));
+        bank.0.kill(1);
+        let is_locked = || {
+            let status = bank.0.status();
+            let health = status.block_health(status.server(other).unwrap());
+            // A lock that is not overdue may be about to be released.
+            (health.prepared_blocks == 0 || !health.overdue_homes.is_empty())
+                .then_some(health.prepared_blocks > 0)
+        };
+        let stays = until("an overdue lock, or none", is_locked);
         if !stays {
-            bank.0.signal(1, Signal::CONT);
+            bank.0.start(1, &FIRST);
         }
         stays.then_some(())
     });
-    bank.0.kill(1);
     let _ = (client.kill(), client.wait());
     let reader = bank.begin("get other");
     until("the advice", || {
@@ -169,6 +174,11 @@ fn operator_decides_the_blocks_of_a_lost_home() {
         bank.0
             .operate(&FIRST, &format!("decide {} abort{more}", home.0))
     };
+    let refused = bank.0.operate(&FIRST, "delete home --yes");
+    assert!(
+        refused.stderr.contains("run `kernel decide` first"),
+        "{refused:?}"
+    );
     assert!(decide("").stderr.contains("Nothing was changed"));
     let _ = decide(" --yes").expect_status(0);
     assert!(["100", "101"].contains(&&*output_of(reader)));

@@ -448,6 +448,9 @@ mod tests {
       "server": true,
       "protocols": ["logical"],
       "bases": ["base"],
+      "key_constructors": [
+        { "name": "store", "result": "void", "parameters": [], "names": [] }
+      ],
       "attributes": [
         { "name": "total", "type": "int", "class": "base", "inverse": "a::note::of" },
         { "name": "met", "type": "level {low}" }

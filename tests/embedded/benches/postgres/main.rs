@@ -8,6 +8,7 @@
 //! The load moves to the next instance of the service in each round, because calls are cheaper in the
 //! process of their server's leader.
 
+mod accounts;
 mod peer;
 mod service;
 mod workload;
@@ -24,7 +25,7 @@ cmsl_runtime::include!("tally");
 type Fallible<T> = Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
 /// The default workloads, each with the goal for its throughput relative to PostgreSQL's.
-const WORKLOADS: [(&str, Option<f64>); 7] = [
+const WORKLOADS: [(&str, Option<f64>); 11] = [
     ("write_1_1", None),
     ("write_1_64", Some(3.0)),
     ("write_1_1024", Some(5.0)),
@@ -32,6 +33,10 @@ const WORKLOADS: [(&str, Option<f64>); 7] = [
     ("write_16_64", Some(1.5)),
     ("write_1000_64", Some(1.0)),
     ("write_1_10240", None),
+    ("keyed_1_64", None),
+    ("transfer_1_64", Some(2.0)),
+    ("keyed_16_64", None),
+    ("transfer_16_64", Some(0.4)),
 ];
 /// PostgreSQL gets a connection for each task, up to this number. With more, it becomes slower.
 const CONNECTIONS_MAX: usize = 64;

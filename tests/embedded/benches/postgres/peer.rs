@@ -68,12 +68,23 @@ impl Postgres {
         duration: Duration,
     ) -> Fallible<Measured> {
         let statement = match operation {
-            Operation::Write | Operation::Nested => {
+            Operation::Write | Operation::Nested | Operation::Keyed => {
                 "UPDATE amounts SET amount = amount + 1 WHERE key = :key RETURNING amount"
             }
             Operation::Read => "SELECT amount FROM amounts WHERE key = :key",
+            // The rows are locked in the order of their keys, so that no deadlock can form.
+            Operation::Transfer => {
+                "\\set other random(0, :last)
+                 \\set low least(:key, :other)
+                 \\set high greatest(:key, :other)
+                 BEGIN;
+                 UPDATE amounts SET amount = amount - 1 WHERE key = :low;
+                 UPDATE amounts SET amount = amount + 1 WHERE key = :high;
+                 COMMIT"
+            }
         };
-        let script = format!("\\set key random(0, {ENTRIES} - 1)\n{statement};\n");
+        let script =
+            format!("\\set last {ENTRIES} - 1\n\\set key random(0, :last)\n{statement};\n");
         fs::write(self.folder.join("script.sql"), script)?;
         let report = output(self.command("pgbench").args([
             "--no-vacuum",

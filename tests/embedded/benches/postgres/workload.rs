@@ -13,6 +13,10 @@ pub enum Operation {
     Nested,
     /// Returns a random entry.
     Read,
+    /// Like `Write`, where the entries are keys, and the servers are the partitions of a keyed server.
+    Keyed,
+    /// Moves 1 from a random key to another, in an atomic function.
+    Transfer,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -32,6 +36,8 @@ impl Workload {
                 "write" => Operation::Write,
                 "nested" => Operation::Nested,
                 "read" => Operation::Read,
+                "keyed" => Operation::Keyed,
+                "transfer" => Operation::Transfer,
                 _ => return None,
             };
             let count = |text: &str| text.parse().ok().filter(|it| (1..=ENTRIES).contains(it));
@@ -42,7 +48,7 @@ impl Workload {
             })
         };
         parsed().ok_or_else(|| {
-            format!("{name}: a workload is OPERATION_SERVERS_TASKS, with the operation write, nested or read")
+            format!("{name}: a workload is OPERATION_SERVERS_TASKS, with the operation write, nested, read, keyed or transfer")
         })
     }
 }
