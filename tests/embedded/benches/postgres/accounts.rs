@@ -1,7 +1,7 @@
 //! The workloads whose entries are the keys of a keyed server.
 
 use crate::Fallible;
-use crate::tally::{AccountClient, Keyed, transfer};
+use crate::tally::{AccountClient, Cluster, Keyed, transfer};
 use crate::workload::{ENTRIES, Operation};
 use cmsl_runtime::embed::Node;
 use cmsl_runtime::random::Random;
@@ -11,7 +11,7 @@ const TASKS: usize = 256;
 
 #[derive(Clone)]
 pub struct Accounts {
-    node: Node,
+    cluster: Cluster,
     all: Keyed<AccountClient>,
 }
 
@@ -20,7 +20,7 @@ impl Accounts {
     pub async fn open(node: &Node, partitions: usize) -> Fallible<Self> {
         let all = AccountClient::find_or_create(node, "accounts").tolerance(1);
         let this = Self {
-            node: node.clone(),
+            cluster: Cluster::clone(node),
             all: all.partitions(u16::try_from(partitions)?).await?,
         };
         if !this.all.contains("0").await? {
@@ -63,7 +63,7 @@ impl Accounts {
         let mut any = || self.all.key(&random.below(ENTRIES as u64).to_string());
         let (one, other) = (any(), any());
         if operation == Operation::Transfer {
-            transfer(&self.node, &one, &other, 1).await?;
+            transfer(&self.cluster, &one, &other, 1).await?;
             return Ok([0, 2]);
         }
         one.add(1).await?;
