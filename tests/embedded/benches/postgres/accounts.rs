@@ -46,7 +46,7 @@ impl Accounts {
             tokio::spawn(async move {
                 let mut sum = [0; 2];
                 for entry in (first..ENTRIES).step_by(TASKS) {
-                    sum = add(sum, of_key(all.key(&entry.to_string())).await?);
+                    sum = add(sum, of_key(all.key(entry.to_string())).await?);
                 }
                 Fallible::Ok(sum)
             })
@@ -60,7 +60,7 @@ impl Accounts {
 
     /// Makes one call. Returns what it adds to the totals.
     pub async fn call(&self, operation: Operation, random: &mut Random) -> Fallible<[i64; 2]> {
-        let mut any = || self.all.key(&random.below(ENTRIES as u64).to_string());
+        let mut any = || self.all.key(random.below(ENTRIES as u64).to_string());
         let (one, other) = (any(), any());
         if operation == Operation::Transfer {
             transfer(&self.cluster, &one, &other, 1).await?;
