@@ -30,7 +30,7 @@ use cmsl_client::call::keyed::Partitions;
 use cmsl_client::call::queued::Standing;
 use std::sync::Arc;
 
-/// What a context knows of the block that it is running.
+/// The state of the block that a context is running.
 #[derive(Default)]
 pub(crate) struct Running {
     attempt: Option<Box<Attempt>>,
@@ -45,7 +45,7 @@ impl Running {
     }
 }
 
-/// What a block does with the reply to a call.
+/// The use that a block makes of the reply to a call.
 #[derive(Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Reply {

@@ -56,7 +56,7 @@ pub fn read_arguments<T: Wire>(call: &[u8]) -> Result<T, WireError> {
     Reader::new(call.get(size_of::<u64>()..).unwrap_or_default()).value()
 }
 
-/// What certification demands of a reply.
+/// The condition that a reply must meet in certification.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Expected {
     /// The reply of the trial, by its hash.

@@ -32,7 +32,7 @@ pub enum Layout {
     Spread,
     /// Any two have the same hosts or none in common.
     Partitioned,
-    /// They are the partitions of a keyed server, and are spread evenly. From cluster version 4.
+    /// The partitions of a keyed server, which are spread evenly. Needs cluster version 4.
     Keyed,
 }
 

@@ -21,7 +21,7 @@ use std::sync::Arc;
 pub(super) const KEEP: u8 = 4;
 pub(super) const RELEASE: u8 = 5;
 
-/// What an abort of one block must undo.
+/// The before-images and the new keys of one prepared block.
 #[derive(Clone, Default)]
 struct Images {
     /// Each changed object and its copy, oldest first.

@@ -34,7 +34,7 @@ const OVERDUE_AFTER: i64 = 4_000_000_000;
 /// Stands for a lock while a call waits for the decisions of its own server.
 const DECISIONS: u64 = u64::MAX;
 
-/// What an execution has to do with locks. Each lock is named by a token of its key.
+/// The locks that an execution has met or released. Each lock is named by a token of its key.
 #[derive(Debug, Default)]
 #[non_exhaustive]
 pub struct LockEvents {

@@ -1,6 +1,6 @@
 //! The steps of atomic blocks that a leader submits to its own server.
 //!
-//! They share one session, so a step must never wait in the server's queue: the `Finish` that ends its wait
+//! The steps share one session, so none may wait in the server's queue: the `Finish` that ends its wait
 //! would be behind it. A step that meets a lock is answered with `Wait`, and is held here. Any step may be
 //! lost, because its sender repeats it.
 
