@@ -21,6 +21,7 @@ mod scope;
 mod server;
 mod stmt;
 mod ty;
+mod vault;
 
 use random::Random;
 use scope::Variable;
@@ -88,6 +89,8 @@ struct Generator {
     /// where the current code may call a ledger.
     has_ledgers: bool,
     may_call_ledger: bool,
+    /// Whether an atomic block may run the current code, which therefore must not print.
+    is_quiet: bool,
 }
 
 /// Returns the source code of the program for `seed`.
@@ -114,6 +117,7 @@ pub fn program(seed: u64) -> String {
         result: Ty::Void,
         has_ledgers: false,
         may_call_ledger: false,
+        is_quiet: false,
     };
     generator.program();
     generator.text
@@ -126,6 +130,15 @@ impl Generator {
         }
         self.text.push_str(text);
         self.text.push('\n');
+    }
+
+    /// Writes a call of `print` or `println`, or of `format` where nothing may be printed.
+    fn say(&mut self, function: &str, arguments: &str) {
+        let function = match self.is_quiet {
+            true => format!("string {} = format", self.fresh("said")),
+            false => function.to_owned(),
+        };
+        self.line(&format!("{function} ({arguments});"));
     }
 
     /// Writes a line that opens a block.

@@ -7,12 +7,14 @@
 //! Replies always arrive in the order of the `invoke`s, and time passes only while `main` waits.
 
 mod agenda;
+mod atomic;
 mod builtin;
 mod call;
 mod collection;
 mod decimal;
 mod expr;
 mod heap;
+mod keyed;
 mod methods;
 mod number;
 mod place;
@@ -98,6 +100,10 @@ struct Interpreter<'a> {
     /// Whether the next object to be allocated is a server.
     expects_server: bool,
     agenda: agenda::Agenda<'a>,
+    keyed: Vec<keyed::KeyedServer<'a>>,
+    /// The key of each object that stands for one.
+    keys: std::collections::BTreeMap<usize, keyed::Key>,
+    is_in_block: bool,
     steps: u64,
     depth: u32,
 }
@@ -155,6 +161,9 @@ fn run_here(sources: &Sources, files: &[File], args: &[String]) -> Run {
         busy: Vec::new(),
         expects_server: false,
         agenda: agenda::Agenda::default(),
+        keyed: Vec::new(),
+        keys: std::collections::BTreeMap::new(),
+        is_in_block: false,
         steps: 0,
         depth: 0,
     };

@@ -180,12 +180,11 @@ impl Generator {
     fn caught(&mut self, class: &str, depth: usize) {
         let name = self.fresh("x");
         self.open(&format!("catch ({class} {name})"));
-        match class {
-            "failure" => self.line(&format!(
-                "println (\"failure {{}} {{}}\", {name}->code, {name}->message);"
-            )),
-            _ => self.line(&format!("println (\"{class} {{}}\", kind_of ({name}));")),
-        }
+        let arguments = match class {
+            "failure" => format!("\"failure {{}} {{}}\", {name}->code, {name}->message"),
+            _ => format!("\"{class} {{}}\", kind_of ({name})"),
+        };
+        self.say("println", &arguments);
         self.catches += 1;
         self.body(1, depth - 1);
         self.catches -= 1;

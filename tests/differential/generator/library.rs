@@ -207,6 +207,6 @@ impl Generator {
             .collect();
         self.line(&format!("list<entry> {name} = [{}];", entries.join(", ")));
         self.line(&format!("{name}.sort_by (x => x->first, x => x->second);"));
-        self.line(&format!("println (\"{{}}\", {name});"));
+        self.say("println", &format!("\"{{}}\", {name}"));
     }
 }

@@ -59,11 +59,14 @@ impl Generator {
             }
         }
         self.text.push_str(KIND_OF);
+        self.is_quiet = self.has_vaults();
         self.function();
         self.classes();
         self.limit = usize::MAX;
         self.function();
         self.overloads();
+        self.vault_class();
+        self.is_quiet = false;
         self.has_ledgers = self.random.percent(55);
         if self.has_ledgers {
             self.ledgers();
@@ -74,6 +77,7 @@ impl Generator {
             self.array_calls();
         }
         self.agenda();
+        self.vault_calls();
         self.main();
         self.helpers();
     }
@@ -141,6 +145,9 @@ impl Generator {
         self.open("if (args.first () == \"server\")");
         if self.has_agenda() {
             self.line("agenda ();");
+        }
+        if self.has_vaults() {
+            self.line("vaults ();");
         }
         self.other_servers("server");
         self.line(&format!(

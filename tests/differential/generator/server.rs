@@ -122,7 +122,7 @@ impl Generator {
         self.routine(signature, &names, size);
     }
 
-    fn server_show(&mut self, fields: &[(String, Ty)]) {
+    pub fn server_show(&mut self, fields: &[(String, Ty)]) {
         self.open("string show () const");
         let values: Vec<String> = fields
             .iter()

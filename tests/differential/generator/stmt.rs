@@ -282,6 +282,6 @@ impl Generator {
             }
         };
         let method = *self.random.of(&["println", "println", "print"]);
-        self.line(&format!("{method} (\"{{}} {{}};\", {first}, {second});"));
+        self.say(method, &format!("\"{{}} {{}};\", {first}, {second}"));
     }
 }

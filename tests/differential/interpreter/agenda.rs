@@ -19,6 +19,12 @@ pub struct Agenda<'a> {
     time: f64,
 }
 
+impl Agenda<'_> {
+    pub fn has_calls(&self) -> bool {
+        !self.calls.is_empty()
+    }
+}
+
 #[derive(Clone)]
 struct Call<'a> {
     server: usize,
@@ -105,7 +111,12 @@ impl<'a> Interpreter<'a> {
                     passed += 1;
                     continue;
                 }
-                Ok(Some(value)) => Ok(self.copies(&[value], call.caller)?.remove(0)),
+                Ok(Some(value)) => {
+                    if let Some(key) = self.keys.get_mut(&server) {
+                        key.exists |= call.method.declared.constant.is_none();
+                    }
+                    Ok(self.copies(&[value], call.caller)?.remove(0))
+                }
                 Err(raised) => Err(raised),
             };
             call.ticket.borrow_mut().reply = Some(reply);

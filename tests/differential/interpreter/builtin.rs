@@ -30,6 +30,10 @@ impl<'a> Interpreter<'a> {
         }
         let values = self.values(arguments, frame)?;
         match (name, &values[..]) {
+            ("my_key", []) => {
+                let key = self.busy.last().and_then(|it| self.keys.get(it));
+                Ok(Value::text(key.map_or("", |it| &it.name)))
+            }
             ("length", [value]) => self.length(value, span),
             ("to_string", [value]) => Ok(Value::text(&self.show(value)?)),
             ("abs", [value]) => match value.order(&value.ty().zero()) {

@@ -212,6 +212,9 @@ impl<'a> Interpreter<'a> {
         this: Option<usize>,
         arguments: Vec<Value>,
     ) -> Step<Value> {
+        if routine.defined.atomic.is_some() && !self.is_in_block {
+            return self.atomically(|it| it.run_routine(routine, this, arguments));
+        }
         self.descend()?;
         let mut frame = self.frame(routine, this, arguments);
         self.contracts(ContractKind::Pre, routine, &mut frame)?;
@@ -363,6 +366,18 @@ impl<'a> Interpreter<'a> {
         arguments: Vec<Value>,
     ) -> Step<usize> {
         let object = self.allocate(class);
+        self.initialise(object, constructor, arguments)?;
+        Ok(object)
+    }
+
+    /// Gives a blank object its initial values, and constructs it.
+    pub(super) fn initialise(
+        &mut self,
+        object: usize,
+        constructor: Option<&Routine<'a>>,
+        arguments: Vec<Value>,
+    ) -> Step<()> {
+        let class = self.heap[object].class;
         for index in 0..self.world.classes[class].attributes.len() {
             let attribute = self.world.classes[class].attributes[index].clone();
             if let Some(declared) = attribute.declared {
@@ -371,8 +386,7 @@ impl<'a> Interpreter<'a> {
                 self.set_field(object, index, value)?;
             }
         }
-        self.construct(object, class, constructor, arguments)?;
-        Ok(object)
+        self.construct(object, class, constructor, arguments)
     }
 
     /// Runs a constructor of `class` on an object of that class or of a derived class.

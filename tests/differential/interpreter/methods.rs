@@ -88,6 +88,9 @@ impl<'a> Interpreter<'a> {
         arguments: &[Value],
         span: Span,
     ) -> Step<Value> {
+        if let Value::Keyed(server) = value {
+            return self.keyed_method(*server, name, arguments);
+        }
         let mut arguments = arguments.to_vec();
         let takes_keys =
             matches!(name, "contains" | "index_of" | "count" | "get") || name.starts_with("range");

@@ -264,6 +264,9 @@ impl<'a> Interpreter<'a> {
                     None => Err(self.raise("no_such_element", "", span)),
                 };
             }
+            Value::Keyed(server) if let Value::Text(name) = index => {
+                return self.key(*server, name);
+            }
             Value::Text(text) => {
                 let chars: Vec<Value> = text.chars().map(Value::Char).collect();
                 collection::at(&chars, index)

@@ -89,17 +89,27 @@ impl<'a> Interpreter<'a> {
             Some(size) => self.length_of(size, frame, span)?,
             None => 1,
         };
+        let mut is_keyed = false;
         for property in &server.properties {
             match &property.kind {
                 PropertyKind::Replicas(value)
                 | PropertyKind::Tolerance(value)
                 | PropertyKind::Priority(value) => drop(self.eval(value, frame)?),
+                PropertyKind::Partitions(count) => {
+                    let Value::Integer(_, 1..=4096) = self.eval(count, frame)? else {
+                        return abandon("invalid number of partitions");
+                    };
+                    is_keyed = true;
+                }
                 PropertyKind::Model(FailureModel::Byzantine) => {
                     return abandon("the Byzantine failure model is not supported");
                 }
                 PropertyKind::Model(_) | PropertyKind::Disjoint | PropertyKind::Durable(None) => {}
                 _ => return abandon("unsupported server property"),
             }
+        }
+        if is_keyed {
+            return self.new_keyed(class, constructor, &values);
         }
         let mut items = Vec::new();
         for _ in 0..length {
@@ -120,6 +130,12 @@ impl<'a> Interpreter<'a> {
         };
         for item in items.iter() {
             match item {
+                Item::Server(id) if self.keys.contains_key(id) && !self.agenda.has_calls() => {
+                    self.reset_key(*id)?;
+                }
+                Item::Server(id) | Item::Object(id) if self.keys.contains_key(id) => {
+                    return abandon("deleting a key that is in use is not supported");
+                }
                 Item::Server(id) if self.heap[*id].deleted => {
                     return Err(self.raise("server_failed", "", span));
                 }

@@ -57,7 +57,7 @@ impl<'a> Interpreter<'a> {
         self.tick()?;
         match &stmt.kind {
             StmtKind::Block(block) => return self.block(block, frame),
-            StmtKind::Atomic(_) => return super::abandon("an atomic block"),
+            StmtKind::Atomic(block) => return self.atomically(|it| it.block(block, frame)),
             StmtKind::Variables(variables) => self.variables(variables, frame)?,
             StmtKind::Expr(expr) => self.effect(expr, frame)?,
             StmtKind::Assign {

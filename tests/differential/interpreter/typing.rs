@@ -161,7 +161,7 @@ impl<'a> Interpreter<'a> {
             return ty;
         }
         match (name, arguments) {
-            ("format" | "to_string", _) => Ty::Text,
+            ("format" | "to_string" | "my_key", _) => Ty::Text,
             ("length", _) => INT,
             ("parse_int", _) => Ty::Integer(Width::Long),
             ("parse_decimal", _) => Ty::Decimal,
@@ -201,6 +201,7 @@ fn of_value_method(ty: &Ty, name: &str) -> Ty {
         (_, "first_key" | "last_key") => ty.key(),
         (Ty::Text, "split") => Ty::List(Rc::new(Ty::Text)),
         (Ty::Text, _) => Ty::Text,
+        (Ty::Keyed(_), _) => Ty::List(Rc::new(Ty::Text)),
         (Ty::Map(key, _), "keys") => Ty::List(key.clone()),
         (Ty::Map(_, value), "values") => Ty::List(value.clone()),
         (ty, "get" | "first" | "last") => ty.element(),

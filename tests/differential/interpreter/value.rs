@@ -63,6 +63,7 @@ pub enum Ty {
     Error,
     Enum(usize),
     Class(usize),
+    Keyed(Rc<Ty>),
     Null,
     List(Rc<Ty>),
     Set(Rc<Ty>),
@@ -82,9 +83,12 @@ impl Ty {
     /// Returns the element type of a collection, or the value type of a map.
     pub fn element(&self) -> Ty {
         match self {
-            Ty::List(of) | Ty::Set(of) | Ty::Bag(of) | Ty::Map(_, of) | Ty::Array(of) => {
-                (**of).clone()
-            }
+            Ty::List(of)
+            | Ty::Set(of)
+            | Ty::Bag(of)
+            | Ty::Map(_, of)
+            | Ty::Array(of)
+            | Ty::Keyed(of) => (**of).clone(),
             Ty::Text => Ty::Char,
             other => other.clone(),
         }
@@ -111,7 +115,7 @@ impl Ty {
             Ty::Text => Value::text(""),
             Ty::Error => Value::Error(0, "".into()),
             Ty::Enum(id) => Value::Enum(*id, 0),
-            Ty::Class(_) | Ty::Null => Value::null(),
+            Ty::Class(_) | Ty::Keyed(_) | Ty::Null => Value::null(),
             Ty::List(_) => Value::List(Rc::default()),
             Ty::Set(_) => Value::Set(Rc::default()),
             Ty::Bag(_) => Value::Bag(Rc::default()),
@@ -169,6 +173,8 @@ pub enum Value {
     /// The index of the enumeration, and the numeric value.
     Enum(usize, i64),
     Reference(Rc<[Item]>),
+    /// The index of a keyed server.
+    Keyed(usize),
     List(Rc<Vec<Value>>),
     Set(Rc<Vec<Value>>),
     Bag(Rc<Vec<Value>>),
@@ -232,6 +238,7 @@ impl Value {
         };
         match (self, other) {
             (Value::Reference(a), Value::Reference(b)) => a == b,
+            (Value::Keyed(a), Value::Keyed(b)) => a == b,
             (Value::Future(Some(a)), Value::Future(Some(b))) => Rc::ptr_eq(a, b),
             (Value::Error(a, b), Value::Error(c, d)) => a == c && b == d,
             (Value::List(a), Value::List(b)) | (Value::Array(a), Value::Array(b)) => all(a, b),

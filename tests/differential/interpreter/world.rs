@@ -359,7 +359,8 @@ impl<'a> SymbolTable<'a> {
                 None if path.name.as_str() == "timer" => Ty::Timer,
                 None => Ty::Other,
             },
-            TypeKind::Keyed(_) | TypeKind::Error => Ty::Other,
+            TypeKind::Keyed(class) => Ty::Keyed(of(class)),
+            TypeKind::Error => Ty::Other,
         }
     }
 
