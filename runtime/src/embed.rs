@@ -43,6 +43,7 @@ mod request;
 mod route;
 mod served;
 mod sessions;
+mod shares;
 #[cfg(feature = "sim")]
 pub mod testing;
 #[doc(hidden)]

@@ -1,8 +1,11 @@
 //! Atomic blocks in the program `atomic.cmsl`: faults under load, backups, and a home that is lost.
 
 use crate::compiled::{CompiledCluster, built, output_of};
+use crate::harness::within;
 use crate::keyed::add_hosts;
-use cmsl_harness::{Process, Signal, until, until_within};
+use crate::network::Network;
+use cmsl_harness::{Process, Signal, free_addresses, until, until_within};
+use cmsl_runtime::identity::ServerId;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::LazyLock;
@@ -19,26 +22,98 @@ static SECOND: LazyLock<PathBuf> = LazyLock::new(|| {
 
 const TOTAL: u64 = 200 * 100;
 
-struct Bank(CompiledCluster);
+/// The hosts, and their network unless they use the loopback interface.
+struct Bank(CompiledCluster, Option<Network>);
 
 impl Bank {
-    fn open(how: &str) -> Self {
-        let mut hosts = CompiledCluster::prepare(3);
-        hosts.set_variable("CMSL_BALANCE_SECONDS", "1");
-        hosts.start_all(&FIRST);
-        let bank = Self(hosts);
+    fn open(how: &str, network: Option<Network>) -> Self {
+        let addresses = network
+            .as_ref()
+            .map_or_else(|| free_addresses(3), |it| it.addresses(3));
+        let mut bank = Self(CompiledCluster::at(addresses), network);
+        bank.0.set_variable("CMSL_BALANCE_SECONDS", "1");
+        (0..3).for_each(|host| bank.start(host, &FIRST));
         assert_eq!(bank.says(how), "");
         bank
     }
 
+    fn start(&mut self, host: usize, program: &Path) {
+        let mut command = self.0.command(host, program);
+        if let Some(network) = &self.1 {
+            command = within(&network.namespace(host), &command);
+        }
+        self.0.spawn(host, command.stdin(Stdio::piped()));
+    }
+
     fn begin(&self, words: &str) -> Process {
-        let mut client = self.0.client_of(&FIRST, words);
-        client.env("CMSL_UNAVAILABLE_SECONDS", "60");
-        Process::spawn(client.stdout(Stdio::piped()))
+        self.0.begin_patient(&FIRST, words)
     }
 
     fn says(&self, words: &str) -> String {
         output_of(self.begin(words))
+    }
+
+    fn id(&self, name: &str) -> ServerId {
+        until(name, || {
+            let mut servers = self.0.status().servers.into_iter();
+            Some(
+                servers
+                    .find(|it| it.about.name.as_deref() == Some(name))?
+                    .about
+                    .server,
+            )
+        })
+    }
+
+    /// Waits until a server has an overdue lock, or none. Any other lock may be about to be released.
+    fn keeps_a_lock(&self, server: ServerId) -> bool {
+        until("an overdue lock, or none", || {
+            let status = self.0.status();
+            let view = status
+                .server(server)
+                .filter(|it| it.leader.is_some() && it.issued > 0)?;
+            let health = status.block_health(view);
+            (health.prepared_blocks == 0 || !health.overdue_homes.is_empty())
+                .then_some(health.prepared_blocks > 0)
+        })
+    }
+
+    /// Kills the home of a block that `other` has prepared, and `third` has not.
+    fn interrupt_a_block(&mut self) {
+        let other = self.id("other");
+        until("a lock that stays", || {
+            self.says("grant 1");
+            // These reads wait until both participants have finished.
+            assert_eq!(self.says("get other"), self.says("get third"));
+            self.0.kill(2);
+            let mut client = self.begin("grant 1");
+            // The home gives up after two seconds.
+            std::thread::sleep(Duration::from_millis(500));
+            self.0.kill(1);
+            let _ = (client.kill(), client.wait());
+            self.start(2, &FIRST);
+            let stays = self.keeps_a_lock(other);
+            if !stays {
+                self.start(1, &FIRST);
+            }
+            stays.then_some(())
+        });
+    }
+
+    /// Starts a cluster of one host from a backup. Also returns the warnings of the restore.
+    fn restored(program: &Path, file: &Path) -> (Self, String) {
+        let mut new = Self(CompiledCluster::prepare(1), None);
+        let words = format!(
+            "restore {} --name a --listen {}",
+            file.display(),
+            new.0.addresses[0]
+        );
+        let warnings = new.0.operate(program, &words).expect_status(0).stderr;
+        let mut run = Command::new(program);
+        run.args(["kernel", "run", "--data"]).arg(new.0.data(0));
+        new.0.spawn(0, &mut run);
+        new.0.wait_until_listening(0);
+        (new, warnings)
     }
 
     /// Returns the sum of the balances, and the number of transfers.
@@ -63,17 +138,8 @@ impl Bank {
             let words = format!("backup {} --consistent", file.display());
             (self.0.operate(program, &words).status == Some(0)).then_some(())
         });
-        let mut new = Self(CompiledCluster::prepare(1));
-        let words = format!(
-            "restore {} --name a --listen {}",
-            file.display(),
-            new.0.addresses[0]
-        );
-        let _ = new.0.operate(program, &words).expect_status(0);
-        let mut run = Command::new(program);
-        run.args(["kernel", "run", "--data"]).arg(new.0.data(0));
-        new.0.spawn(0, &mut run);
-        new.0.wait_until_listening(0);
+        let (new, warnings) = Self::restored(program, &file);
+        assert_eq!(warnings, "");
         until("the restored blocks to finish", || {
             let status = new.0.status();
             let is_done = |it| status.block_health(it).open_blocks == 0;
@@ -87,32 +153,50 @@ impl Bank {
     }
 }
 
-/// Runs eight clients through seven phases, each of which has at least `step` transfers.
-fn transfers_conserve_the_total(step: u64) {
+/// Runs eight clients through phases with different faults, each of which has at least `step` transfers.
+fn transfers_conserve_the_total(step: u64, network: Option<Network>) {
     let second = &*SECOND;
-    let mut bank = Bank::open("create");
+    let mut bank = Bank::open("create", network);
     let clients = [(); 8].map(|()| bank.begin("load"));
     bank.await_transfers(step);
     bank.0.kill(1);
     bank.await_transfers(step);
     assert_eq!(bank.total_of_backup(&FIRST, "first"), TOTAL);
     bank.0.kill_all();
-    bank.0.start_all(&FIRST);
+    (0..3).for_each(|host| bank.start(host, &FIRST));
     bank.await_transfers(step);
+    if let Some(network) = &bank.1 {
+        // The clients still reach both sides.
+        network.cut(&[(1, 0), (1, 2), (0, 1), (2, 1)]);
+        bank.await_transfers(step);
+        assert_eq!(bank.total_of_backup(&FIRST, "partitioned"), TOTAL);
+        assert!(network.heal() > 0);
+    }
     // A suspended host is cut off from the others, and returns with its old beliefs.
     bank.0.signal(2, Signal::STOP);
     bank.await_transfers(step);
     bank.0.signal(2, Signal::CONT);
     for host in 0..3 {
         bank.0.stop(&[host], Signal::TERM);
-        bank.0.start(host, second);
+        bank.start(host, second);
         bank.await_transfers(step / 3);
     }
     assert_eq!(bank.total_of_backup(second, "second"), TOTAL);
-    let _new_host = add_hosts(&bank.0, second, 1);
+    // The blocks that are open now can finish only after the rollback.
+    bank.0.kill_all();
+    (0..3).for_each(|host| bank.start(host, &FIRST));
+    until("the rollback", || {
+        (bank.0.operate(&FIRST, "rollback --yes").status == Some(0)).then_some(())
+    });
+    bank.await_transfers(step);
+    let address = bank
+        .1
+        .as_ref()
+        .map_or_else(|| free_addresses(1), |it| vec![it.outside()]);
+    let _new_host = add_hosts(&bank.0, &FIRST, address);
     bank.0.wait_for_log("has moved to another host");
     bank.await_transfers(2 * step);
-    assert_eq!(bank.total_of_backup(second, "third"), TOTAL);
+    assert_eq!(bank.total_of_backup(&FIRST, "third"), TOTAL);
 
     bank.says("stop");
     let done = clients.map(|it| output_of(it).parse::<u64>().unwrap());
@@ -123,28 +207,21 @@ fn transfers_conserve_the_total(step: u64) {
 #[test]
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn transfers_survive_kills_a_pause_an_upgrade_and_a_new_host() {
-    transfers_conserve_the_total(150);
+    transfers_conserve_the_total(150, None);
 }
 
 #[test]
-#[ignore = "takes long"]
-fn hundred_thousand_transfers_survive_the_same() {
-    transfers_conserve_the_total(15_000);
+#[ignore = "needs root, iproute2 and nftables"]
+fn hundred_thousand_transfers_survive_the_same_and_a_partition() {
+    let network = Network::new(3).expect("network namespaces need root and `ip`");
+    transfers_conserve_the_total(12_000, Some(network));
 }
 
 #[test]
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn operator_decides_the_blocks_of_a_lost_home() {
-    let mut bank = Bank::open("pair");
-    let id = |name: &str| {
-        let mut servers = bank.0.status().servers.into_iter();
-        servers
-            .find(|it| it.about.name.as_deref() == Some(name))
-            .unwrap()
-            .about
-            .server
-    };
-    let (home, other) = (id("home"), id("other"));
+    let mut bank = Bank::open("pair", None);
+    let (home, other) = (bank.id("home"), bank.id("other"));
     // `transfer` has its home at its first parameter.
     let mut client = bank.begin("shuttle");
     until("a lock that stays", || {
@@ -152,14 +229,7 @@ fn operator_decides_the_blocks_of_a_lost_home() {
         let before = until("the participant", issued);
         until("transfers", || issued().filter(|it| *it > before + 20));
         bank.0.kill(1);
-        let is_locked = || {
-            let status = bank.0.status();
-            let health = status.block_health(status.server(other).unwrap());
-            // A lock that is not overdue may be about to be released.
-            (health.prepared_blocks == 0 || !health.overdue_homes.is_empty())
-                .then_some(health.prepared_blocks > 0)
-        };
-        let stays = until("an overdue lock, or none", is_locked);
+        let stays = bank.keeps_a_lock(other);
         if !stays {
             bank.0.start(1, &FIRST);
         }
@@ -179,6 +249,13 @@ fn operator_decides_the_blocks_of_a_lost_home() {
         refused.stderr.contains("run `kernel decide` first"),
         "{refused:?}"
     );
+    let file = bank.0.folder.path().join("partial");
+    let refused = (bank.0).operate(
+        &FIRST,
+        &format!("backup {} --servers other", file.display()),
+    );
+    assert!(refused.stderr.contains("`kernel decide`"), "{refused:?}");
+    assert!(!file.exists());
     assert!(decide("").stderr.contains("Nothing was changed"));
     let _ = decide(" --yes").expect_status(0);
     assert!(["100", "101"].contains(&&*output_of(reader)));
@@ -192,4 +269,81 @@ fn operator_decides_the_blocks_of_a_lost_home() {
     until("the end of the home", || {
         bank.0.status().server(home).is_none().then_some(())
     });
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn block_that_a_participant_has_not_prepared_cannot_be_committed() {
+    let mut bank = Bank::open("pair", None);
+    let (home, other) = (bank.id("home"), bank.id("other"));
+    bank.interrupt_a_block();
+
+    // The home is missing from a rescued backup too.
+    bank.0.stop(&[0], Signal::TERM);
+    let file = bank.0.folder.path().join("rescued");
+    let _ = (bank.0)
+        .operate(&FIRST, &format!("rescue {}", file.display()))
+        .expect_status(0);
+    bank.0.start(0, &FIRST);
+    let (copy, warnings) = Bank::restored(&FIRST, &file);
+    let decide = |bank: &Bank, verdict| {
+        assert!(bank.keeps_a_lock(other));
+        let words = format!("decide {} {verdict} --yes", home.0);
+        bank.0.operate(&FIRST, &words).expect_status(0).stdout
+    };
+    decide(&copy, "abort");
+    let report = decide(&bank, "commit");
+    let balance = bank.says("get third");
+    assert_eq!(bank.says("get other"), balance, "{report}");
+    assert_eq!(copy.says("get other"), balance);
+    assert!(
+        warnings.contains(&format!("`kernel decide {}`", home.0)),
+        "{warnings}"
+    );
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn home_whose_class_begins_to_call_servers_aborts_its_blocks() {
+    let (class, _) = include_str!("atomic.cmsl")
+        .split_once("atomic void")
+        .unwrap();
+    let class = class.replace(
+        "// methods",
+        "long poke (account it) { it->add (0); return 1; }",
+    );
+    let main = r#"void main () { println ("{}", find<account> ("home")->poke (find<account> ("other"))); }"#;
+    let edited = built("unfit-atomic/atomic.cmsl", &(class + main));
+    let mut bank = Bank::open("pair", None);
+    bank.interrupt_a_block();
+    // Without `third`, the block stays undecided for two seconds, in which the call arrives.
+    bank.0.kill(2);
+    let call = bank.0.begin_patient(&edited, "poke");
+    bank.start(1, &edited);
+    assert_eq!(output_of(call), "1");
+    bank.start(2, &FIRST);
+    assert_eq!(bank.says("get other"), bank.says("get third"));
+    let refused = cmsl_tests::run(bank.0.client_of(&FIRST, "grant 1"));
+    assert!(
+        refused
+            .stderr
+            .contains("it has a method that uses other servers"),
+        "{refused:?}"
+    );
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn participant_without_disk_space_refuses_blocks() {
+    let mut bank = Bank::open("pair", None);
+    bank.says("grant 1");
+    assert_eq!(bank.says("get third"), "101");
+    bank.0.stop(&[2], Signal::TERM);
+    bank.0.variables[2].push(("CMSL_DISK_RESERVE_MIB", "1000000000".to_owned()));
+    bank.start(2, &FIRST);
+    until("the lack of space", || bank.0.log(2).find("nearly full"));
+    assert_eq!(bank.says("get third"), "101");
+    let refused = cmsl_tests::run(bank.0.client_of(&FIRST, "grant 1"));
+    assert!(refused.stderr.contains("lack disk space"), "{refused:?}");
+    assert_eq!([bank.says("get home"), bank.says("get other")], ["101"; 2]);
 }

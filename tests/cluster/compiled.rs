@@ -59,6 +59,10 @@ impl CompiledCluster {
         Self(Hosts::new(count))
     }
 
+    pub fn at(addresses: Vec<std::net::SocketAddr>) -> Self {
+        Self(Hosts::at(addresses))
+    }
+
     /// Four hosts of a Byzantine cluster.
     pub fn byzantine(program: &Path) -> Self {
         Self(Hosts::byzantine(program, &[]))
@@ -103,6 +107,13 @@ impl CompiledCluster {
     /// Starts a client without waiting for it.
     pub fn begin(&self, words: &str) -> Process {
         Process::spawn(self.client(words).stdout(Stdio::piped()))
+    }
+
+    /// Starts a client of a program that waits for a minute while a server is unavailable.
+    pub fn begin_patient(&self, program: &Path, words: &str) -> Process {
+        let mut client = self.client_of(program, words);
+        client.env("CMSL_UNAVAILABLE_SECONDS", "60");
+        Process::spawn(client.stdout(Stdio::piped()))
     }
 
     /// Repeats a client command until it prints `expected`.

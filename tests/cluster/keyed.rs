@@ -7,7 +7,7 @@ use cmsl_runtime::status::{self, ClusterStatus, ServerView};
 use std::fs;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::sync::LazyLock;
 use std::time::Duration;
 
@@ -27,9 +27,7 @@ impl Shop {
     }
 
     fn begin(&self, words: &str) -> Process {
-        let mut client = self.0.client_of(&FIRST, words);
-        client.env("CMSL_UNAVAILABLE_SECONDS", "60");
-        Process::spawn(client.stdout(Stdio::piped()))
+        self.0.begin_patient(&FIRST, words)
     }
 
     fn says(&self, words: &str) -> String {
@@ -49,9 +47,8 @@ impl Shop {
 pub fn add_hosts(
     cluster: &CompiledCluster,
     program: &Path,
-    count: usize,
+    addresses: Vec<SocketAddr>,
 ) -> (Vec<Process>, Vec<SocketAddr>) {
-    let addresses = free_addresses(count);
     let hosts = addresses.iter().enumerate().map(|(number, address)| {
         let data = cluster.folder.path().join(format!("new{number}"));
         let file = data.with_extension("join");
@@ -240,7 +237,7 @@ fn grow_under_load(program: &Path, keys: u64) -> u64 {
     let before = bytes_on(&shop.0.status(), 0);
 
     let load = shop.begin("load");
-    let (_hosts, addresses) = add_hosts(&shop.0, program, 3);
+    let (_hosts, addresses) = add_hosts(&shop.0, program, free_addresses(3));
     await_even_spread(&addresses);
     shop.says("order stop");
     assert_eq!(output_of(load), "done");

@@ -57,6 +57,12 @@ impl Network {
             .collect()
     }
 
+    /// Returns an address of the test process that the nodes can reach.
+    #[must_use]
+    pub fn outside(&self) -> SocketAddr {
+        format!("{}.254:7000", self.net).parse().unwrap()
+    }
+
     /// Disconnects a node, as if its cable were pulled.
     pub fn pull(&self, node: usize) {
         assert!(script(&["pull", &self.name, &(node + 1).to_string()]));

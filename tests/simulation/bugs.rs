@@ -6,7 +6,7 @@ use serde_json::Value;
 use std::path::{Path, PathBuf};
 
 /// Each scenario of the program, with the start of the failure that its bug causes.
-const BUGS: [(&str, &str); 14] = [
+const BUGS: [(&str, &str); 15] = [
     ("transfer", "assertion_failed: a->get () + b->get () == 200"),
     ("retry", "assertion_failed: a->get () == 5"),
     ("nested_retry", "assertion_failed: a->get () == 5"),
@@ -28,6 +28,7 @@ const BUGS: [(&str, &str); 14] = [
         "assertion_failed: !seen.contains (ticket)",
     ),
     ("two_clocks", "assertion_failed: r->was_written_since"),
+    ("overdraft", "invariant_failed: class account: balance >= 0"),
     ("unread", "postcondition_failed: class account"),
     ("unread_query", "assertion_failed: balance == n"),
 ];
@@ -122,6 +123,16 @@ fn failed_precondition_does_not_count_and_a_run_without_faults_says_so() {
         "{}",
         outcome.stdout
     );
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn history_tells_the_attempts_of_blocks_and_their_failed_checks_count() {
+    insta::assert_snapshot!(
+        "overdraft",
+        report(&replay("", "overdraft").expect_status(1))
+    );
+    let _ = replay("", "overdraft correct").expect_status(0);
 }
 
 const OUTAGE: &str = "0.800000 s: main is cut off for 12.000000 s";

@@ -9,6 +9,7 @@
 //! oldest name, so it does not change when a class is renamed with `class new_name was old_name`.
 
 mod attributes;
+mod blocks;
 mod calls;
 mod classes;
 mod deployed;
@@ -41,6 +42,7 @@ pub fn schema(program: &Program) -> Schema {
             was: class.was.clone(),
             is_stored: storable.contains(&id),
             is_server: class.kind == ClassKind::Server,
+            is_in_blocks: class.is_called_by_blocks,
             protocols: class.protocols.iter().map(|it| it.name().into()).collect(),
             bases: bases.map(|id| program.stored_class_name(id)).collect(),
             attributes: fields.map(|id| attribute(program, id)).collect(),
@@ -80,6 +82,7 @@ pub fn misfits(program: &Program, deployed: &Schema) -> Vec<Diagnostic> {
         found.extend(compared.attributes(old, id));
         found.extend(compared.calls(old, id));
         found.extend(keyed::unfit(program, id, &old.class.key_constructors));
+        found.extend(blocks::unfit(program, id, old.class));
         found.extend(timers::unfit(program, id, &old.class.timers));
     }
     found.extend(compared.enumerations());

@@ -22,7 +22,7 @@ pub(super) fn check(checker: &mut Checker<'_>) {
         let facts = effects::facts_of(checker, target);
         let walk = |span| Walk::new(checker, &overriders, span);
         if let Some(span) = facts.atomic {
-            walk(span).visit(target, false, Side::Caller, None, &mut found);
+            walk(span).visit(target, &mut found);
             found
                 .errors
                 .extend(unfit_declaration(&checker.program, target, span));
@@ -49,14 +49,7 @@ pub(super) fn check(checker: &mut Checker<'_>) {
                         );
                     }
                 });
-            walk.follow(
-                &block.writes,
-                &block.calls,
-                false,
-                Side::Caller,
-                None,
-                &mut found,
-            );
+            walk.follow(&block.writes, &block.calls, &mut found);
         }
     }
     found.errors.into_iter().for_each(|it| checker.report(it));
@@ -65,19 +58,27 @@ pub(super) fn check(checker: &mut Checker<'_>) {
             body.runs_in_blocks = true;
         }
     }
+    let mut called = BTreeSet::new();
     for method in found.called {
         checker.program.methods[method.index()].is_called_by_blocks = true;
+        called.insert(checker.program.method(method).class);
     }
     for index in 0..checker.program.functions.len() {
         let facts = effects::facts_of(checker, CallTarget::Function(FunctionId::at(index)));
         checker.program.functions[index].is_atomic = facts.atomic.is_some();
     }
     for id in (0..checker.program.classes.len()).map(ClassId::at) {
-        let class = checker.program.class(id);
-        let is_exempt = class.kind == ClassKind::Server
-            && class.calls_servers
-            && use_of_servers(checker, &overriders, id).is_none();
-        checker.program.classes[id.index()].waits_for_no_lock = is_exempt;
+        if checker.program.class(id).kind != ClassKind::Server {
+            continue;
+        }
+        let is_called = checker.program.ancestry(id).any(|it| called.contains(&it));
+        let calls_servers = checker.program.class(id).calls_servers;
+        let place = calls_servers
+            .then(|| use_of_servers(checker, &overriders, id))
+            .flatten();
+        let class = &mut checker.program.classes[id.index()];
+        class.waits_for_no_lock = calls_servers && place.is_none();
+        (class.is_called_by_blocks, class.use_of_servers) = (is_called, place);
     }
 }
 
@@ -201,30 +202,15 @@ impl<'w, 'a> Walk<'w, 'a> {
         }
     }
 
-    fn visit(
-        &mut self,
-        target: CallTarget,
-        owns_this: bool,
-        side: Side,
-        via: Option<Span>,
-        found: &mut Found,
-    ) {
-        self.open.push((target, owns_this, side, via));
-        self.follow(&[], &[], owns_this, side, via, found);
+    /// Checks the body of an atomic function, and all code that it reaches.
+    fn visit(&mut self, target: CallTarget, found: &mut Found) {
+        self.open.push((target, false, Side::Caller, None));
+        self.follow(&[], &[], found);
     }
 
-    /// Checks these writes and calls, and all code that they reach. `owns_this` is whether the block has
-    /// created `this`, and `via` is the call in the block that leads here.
-    fn follow(
-        &mut self,
-        writes: &[Write],
-        calls: &[Call],
-        owns_this: bool,
-        side: Side,
-        via: Option<Span>,
-        found: &mut Found,
-    ) {
-        self.check_code(writes, calls, owns_this, side, via, found);
+    /// Checks the writes and calls of a block, and all code that they reach.
+    fn follow(&mut self, writes: &[Write], calls: &[Call], found: &mut Found) {
+        self.check_code(writes, calls, false, Side::Caller, None, found);
         while let Some((target, owns_this, side, via)) = self.open.pop() {
             let (program, facts) = (
                 &self.checker.program,
@@ -244,6 +230,7 @@ impl<'w, 'a> Walk<'w, 'a> {
         }
     }
 
+    /// `owns_this` is whether the block has created `this`, and `via` is the call in the block that leads here.
     fn check_code(
         &mut self,
         writes: &[Write],

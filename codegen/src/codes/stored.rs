@@ -184,4 +184,11 @@ rules! {
     /// values, or wider parameter types, such as `long` for `int`. For any other change, keep the old
     /// method until its timers have run or are cancelled.
     TIMER_UNFIT = "W0808" Warning "stored timers can no longer run";
+
+    /// Atomic blocks of the deployed program call this class, and one of its methods now uses other servers
+    /// or the content of a blob. Hosts refuse blocks that call such a class (see E0529), so the blocks of
+    /// programs that were built before the change raise `bad_cast`. Stored data is not affected.
+    ///
+    /// Move the new code into another class, or upgrade those programs together with the hosts.
+    BLOCKS_UNFIT = "W0809" Warning "atomic blocks can no longer call a class";
 }

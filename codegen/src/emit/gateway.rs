@@ -17,11 +17,29 @@ use crate::ir::{CallTarget, ClassId, ClassKind, Exposed, FunctionId, Gateway, Pr
 use json::Json;
 pub use openapi::openapi;
 
+/// The name, the type and the default value of a parameter.
+type Parameter<'a> = (&'a str, Type, Option<Json>);
+
+fn parameters(program: &Program, target: CallTarget) -> Vec<Parameter<'_>> {
+    let defaults = match target {
+        CallTarget::Method(id) => program.default_values(id),
+        CallTarget::Function(id) => &program.function(id).defaults,
+        CallTarget::Constructor(_) => &[],
+    };
+    let required = program
+        .body_of(target)
+        .parameters
+        .saturating_sub(defaults.len());
+    let default =
+        |place: usize| json::constant(program, defaults.get(place.checked_sub(required)?)?);
+    let parameters = program.parameters_of(target).enumerate();
+    Vec::from_iter(parameters.map(|(place, (name, ty))| (name, ty, default(place))))
+}
+
 /// An exposed method, with the facts that the description and the OpenAPI document share.
 struct Operation<'a> {
     exposed: Exposed,
-    /// The name, the type and the default value of each parameter.
-    parameters: Vec<(&'a str, Type, Option<Json>)>,
+    parameters: Vec<Parameter<'a>>,
     exceptions: Vec<ClassId>,
     waits: bool,
     allows_get: bool,
@@ -31,21 +49,10 @@ fn operations<'a>(program: &'a Program, gateway: &Gateway) -> Vec<Operation<'a>>
     let raises = Raises::of(program);
     let operation = |&exposed: &Exposed| {
         let own = program.implementation(exposed.method, exposed.class);
-        let defaults = program.default_values(own);
-        let required = program
-            .method(own)
-            .body
-            .parameters
-            .saturating_sub(defaults.len());
-        let default =
-            |place: usize| json::constant(program, defaults.get(place.checked_sub(required)?)?);
-        let parameters = program.parameters(own).enumerate();
         let mut family = program.family(exposed.class).into_iter();
         Operation {
             exposed,
-            parameters: parameters
-                .map(|(place, (name, ty))| (name, ty, default(place)))
-                .collect(),
+            parameters: parameters(program, CallTarget::Method(own)),
             exceptions: raises.by(exposed.method).collect(),
             waits: family.any(|id| {
                 program
@@ -134,6 +141,15 @@ impl Emitter<'_> {
         })
     }
 
+    fn exposed_parameters(&self, parameters: &[Parameter<'_>]) -> Vec<TokenStream> {
+        Vec::from_iter(parameters.iter().map(|(name, ty, default)| {
+            let (name, ty) = (string(name), string(&self.program.stored_type(*ty, None)));
+            let default = default.as_ref().map(|it| string(&it.to_string()));
+            let default = default.map_or(quote!(None), |it| quote!(Some(#it)));
+            quote!((#name, #ty, #default))
+        }))
+    }
+
     fn exposed_method(&self, operation: &Operation<'_>) -> TokenStream {
         let (
             program,
@@ -151,12 +167,7 @@ impl Emitter<'_> {
         );
         let (call, is_anonymous) = (self.call_path(exposed.method), exposed.is_anonymous);
         let result = string(&program.stored_type(method.result, None));
-        let parameters = operation.parameters.iter().map(|(name, ty, default)| {
-            let (name, ty) = (string(name), string(&program.stored_type(*ty, None)));
-            let default = default.as_ref().map(|it| string(&it.to_string()));
-            let default = default.map_or(quote!(None), |it| quote!(Some(#it)));
-            quote!((#name, #ty, #default))
-        });
+        let parameters = self.exposed_parameters(&operation.parameters);
         quote! {
             cmsl_gateway::Method {
                 class: #class,
@@ -175,12 +186,7 @@ impl Emitter<'_> {
         let (program, function) = (self.program, self.program.function(id));
         let name = string(&program.qualified(&function.name, function.module));
         let result = string(&program.stored_type(function.result, None));
-        let parameters = program
-            .parameters_of(CallTarget::Function(id))
-            .map(|(name, ty)| {
-                let (name, ty) = (string(name), string(&program.stored_type(ty, None)));
-                quote!((#name, #ty, None))
-            });
+        let parameters = self.exposed_parameters(&parameters(program, CallTarget::Function(id)));
         let description = self.atomic_description(id);
         quote! {(
             cmsl_gateway::Method {

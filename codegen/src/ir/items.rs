@@ -169,6 +169,10 @@ pub struct Class {
     pub is_keyed: bool,
     /// Whether `calls_servers` is set only because of constructors, `new_token` or `delete this`.
     pub waits_for_no_lock: bool,
+    /// Whether an atomic block of the program may call a server of this class.
+    pub is_called_by_blocks: bool,
+    /// For a server class, a place where a method may wait for another server, which rules out blocks.
+    pub use_of_servers: Option<Span>,
     /// The constructors with which the program creates keyed servers of this class.
     pub key_constructors: BTreeSet<ConstructorId>,
     /// For a server class, the reason why it cannot have keys, if there is one.
@@ -387,6 +391,8 @@ pub struct Function {
     /// empty.
     pub is_external: bool,
     pub is_atomic: bool,
+    /// The folded default values of the last parameters.
+    pub defaults: Vec<Expr>,
     /// Preconditions. They can use the parameters.
     pub pre: Vec<Condition>,
     /// Postconditions. They can use the final values of the parameters.

@@ -59,10 +59,17 @@ impl<'a> Checker<'a> {
             }
             defaults.push(value);
         }
-        if let CallTarget::Method(id) = target {
-            let mut folded = defaults.clone();
-            folded.iter_mut().for_each(|value| self.fold_default(value));
-            self.program.methods[id.index()].defaults = folded;
+        let mut folded = defaults.clone();
+        match target {
+            CallTarget::Method(id) => {
+                folded.iter_mut().for_each(|value| self.fold_default(value));
+                self.program.methods[id.index()].defaults = folded;
+            }
+            CallTarget::Function(id) => {
+                folded.iter_mut().for_each(|value| self.fold_default(value));
+                self.program.functions[id.index()].defaults = folded;
+            }
+            CallTarget::Constructor(_) => {}
         }
         self.defaults.insert(target, defaults);
     }

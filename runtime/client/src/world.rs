@@ -14,8 +14,8 @@ pub use files::{Files, WriteFile};
 pub use links::{LinkEvent, LinkId, Links, Pinned};
 pub use network::{Accept, Network, Stream};
 pub use observer::{
-    AgendaEvents, CallId, Ending, ExecutionId, Failure, Finished, Observation, Observer, SentCall,
-    Target,
+    AgendaEvents, BlockAttempt, BlockEnd, CallId, Ending, ExecutionId, Failure, Finished,
+    Observation, Observer, SentCall, Target,
 };
 
 use cmsl_base::clock::Time;

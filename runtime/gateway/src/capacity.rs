@@ -2,6 +2,7 @@
 
 use crate::problem::{self, Problem};
 use axum::body::Bytes;
+use cmsl_runtime::embed::upstream::KeyShares;
 use cmsl_runtime::identity::ServerId;
 use cmsl_runtime::mutex::Mutex;
 use std::collections::BTreeMap;
@@ -31,6 +32,7 @@ pub type Permit = OwnedSemaphorePermit;
 
 pub struct Capacity {
     calls: Limit,
+    keys: KeyShares,
     transfers: Limit,
     lookups: Limit,
     memory: Arc<Semaphore>,
@@ -106,16 +108,27 @@ impl Capacity {
     pub fn new() -> Self {
         Self {
             calls: Limit::new(CALLS_MAX, CALLS_OF_ONE_MAX),
+            keys: KeyShares::new(CALLS_OF_ONE_MAX),
             transfers: Limit::new(TRANSFERS_MAX, TRANSFERS_OF_ONE_MAX),
             lookups: Limit::new(LOOKUPS_MAX, LOOKUPS_OF_ONE_MAX),
             memory: Arc::new(Semaphore::new(BODY_BYTES_MAX)),
         }
     }
 
-    pub async fn call(&self, server: ServerId) -> Result<[Permit; 2], Problem> {
-        self.calls
-            .admit(server, "running calls of this server", "running calls")
-            .await
+    pub async fn call(
+        &self,
+        server: ServerId,
+        key: Option<&str>,
+    ) -> Result<([Permit; 2], Option<Permit>), Problem> {
+        let share = key.and_then(|_| self.keys.of(server, key, &self.calls.share(server)));
+        let share = match share {
+            Some(share) => Some(acquire(share, "running calls of this key").await?),
+            None => None,
+        };
+        let permits = self
+            .calls
+            .admit(server, "running calls of this server", "running calls");
+        Ok((permits.await?, share))
     }
 
     /// Admits a request that moves few or none of a blob's bytes, and so does not wait for transfers.
@@ -155,5 +168,24 @@ impl Capacity {
             None => share.0 = Some(more),
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures_util::FutureExt as _;
+
+    #[test]
+    fn calls_of_one_key_leave_places_for_the_others() {
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_time()
+            .build()
+            .unwrap();
+        let (_entered, capacity) = (runtime.enter(), Capacity::new());
+        let call = |key| capacity.call(ServerId(1), Some(key)).now_or_never()?.ok();
+        let locked = Vec::from_iter(std::iter::from_fn(|| call("locked")));
+        assert_eq!(locked.len(), 64 + 8);
+        assert!(call("free").is_some());
     }
 }

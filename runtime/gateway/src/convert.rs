@@ -14,7 +14,7 @@ mod scalar;
 
 use cmsl_runtime::object::reference_tag::{GROUP, KEY, KEYED, NULL, OBJECT, SERVER};
 
-pub use arguments::{Arguments, Source, encode, fingerprint_of};
+pub use arguments::{Arguments, Source, encode, fingerprint_of, home_of};
 pub use json::shown;
 pub use results::{Outcome, decode};
 

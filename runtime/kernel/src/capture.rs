@@ -68,6 +68,8 @@ pub struct Report {
     pub stuck_method: Option<String>,
     /// The hash of the code that can resume a method, unless the host has other code.
     pub code: Option<u64>,
+    /// The homes of the atomic blocks that hold locks.
+    pub homes: Vec<ServerId>,
 }
 
 /// The unfinished work of a server that is not durable. A backup may have some of its calls and lack others.
@@ -98,4 +100,4 @@ wire_enum!(Answer, 1, "answer to a backup" {
     3 => Reports(reports, lost),
     4 => Piece(piece),
 });
-wire_struct!(Report, 14, { server, position, has_image, has_invocations, open_method, stuck_method, code });
+wire_struct!(Report, 14, { server, position, has_image, has_invocations, open_method, stuck_method, code, homes });

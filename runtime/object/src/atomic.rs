@@ -8,7 +8,7 @@ mod attempt;
 mod function;
 mod retries;
 
-pub use function::{AtomicFunction, Invocation, Planned, RequestId, plan};
+pub use function::{AtomicFunction, Invocation, Planned, RequestId, inquire, plan};
 pub(crate) use retries::derived;
 pub use retries::{CONFLICTS, Retries};
 
@@ -20,7 +20,7 @@ use crate::reference::{Callee, Ref};
 use crate::remote::{Keyed, encode_call, raise_call_error};
 use crate::store::AnyStore;
 use crate::value::Value;
-use crate::{Context, sleep};
+use crate::{Context, observe, sleep};
 use attempt::{Attempt, End};
 use cmsl_base::identity::ServerId;
 use cmsl_client::CallError;
@@ -28,6 +28,7 @@ use cmsl_client::call::RESULT;
 use cmsl_client::call::atomic::{BEGIN, Begin, NEEDS_REFRESH, arguments_of};
 use cmsl_client::call::keyed::Partitions;
 use cmsl_client::call::queued::Standing;
+use cmsl_client::world::BlockAttempt;
 use std::sync::Arc;
 
 /// The state of the block that a context is running.
@@ -36,6 +37,8 @@ pub(crate) struct Running {
     attempt: Option<Box<Attempt>>,
     /// Set if an atomic function runs for a Rust or HTTP caller.
     function: Option<Box<function::Planning>>,
+    /// The attempt so far, if a simulation observes it.
+    pub(crate) observed: Option<Box<BlockAttempt>>,
 }
 
 impl Running {
@@ -108,15 +111,17 @@ pub(crate) fn call_server<T: Value>(
 ) -> Outcome<T> {
     let class = cx.heap().class_at(server.class);
     let (encoded, _) = encode_call(class, number, server.key, arguments, cx)?;
-    match note_call(
-        server.id,
-        [&number.to_le_bytes()[..], &encoded].concat(),
-        reply,
-        cx,
-    )? {
-        Some(reply) => decode_reply(&reply, cx),
-        None => Ok(T::default()),
-    }
+    let call = [&number.to_le_bytes()[..], &encoded].concat();
+    let outcome = match note_call(server.id, call, reply, cx) {
+        Ok(Some(reply)) => Some(decode_reply(&reply, cx)),
+        Ok(None) => None,
+        Err(ended) => {
+            observe::block_called::<T>(server, number, arguments, None, cx);
+            return Err(ended);
+        }
+    };
+    observe::block_called(server, number, arguments, outcome.as_ref(), cx);
+    outcome.unwrap_or_else(|| Ok(T::default()))
 }
 
 /// Returns the reply if the call has had a trial.
@@ -226,7 +231,13 @@ fn run<T, S: AnyStore + ?Sized>(
         S::erased_mut(cx).atomic.attempt = Some(Attempt::new(&retries));
         let outcome = body(cx);
         let cx = S::erased_mut(cx);
-        if let Some(reply) = commit(home, outcome.as_ref().err(), cx)? {
+        let certified = commit(home, outcome.as_ref().err(), cx);
+        observe::block_ended(
+            outcome.as_ref().err(),
+            certified.as_ref().map(Option::is_some),
+            cx,
+        );
+        if let Some(reply) = certified? {
             return Ok((outcome, reply));
         }
         let Some(pause) = retries.after_conflict(cx.now().0) else {
@@ -287,14 +298,14 @@ fn commit(
     }
 }
 
-/// Sends a `Begin`, and returns the outcome. `untried` are the servers that may have yet to execute the
-/// caller's earlier calls.
+/// Sends a `Begin`, and returns the outcome. `untried` are the servers that the caller's earlier calls
+/// and deletions may have yet to reach.
 fn send(
     begin: &Begin,
     mut untried: Vec<ServerId>,
     client: &mut cmsl_client::Client,
 ) -> Result<Arc<[u8]>, CallError> {
-    untried.retain(|it| *it != begin.home.server && client.may_have_open_calls(*it));
+    untried.retain(|it| *it != begin.home.server && client.may_be_ahead_of(*it));
     client.refresh(&untried)?;
     if !begin.participants.is_empty() {
         client.expect_waiting_call();

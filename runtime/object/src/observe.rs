@@ -3,9 +3,11 @@
 //! Without the feature `sim` there is never an observer, and the compiler removes all of this.
 //! Observing must not change what a program computes, nor the amounts that `limits` counts.
 
+mod blocks;
 mod checks;
 mod executions;
 
+pub(crate) use blocks::{block_called, block_ended};
 pub use checks::note_operand;
 pub(crate) use checks::{checked, uncaught};
 pub use executions::{Executions, queued, raised, resume, returned, suspend};
@@ -35,8 +37,6 @@ pub(crate) fn send(
     cx: &Context,
 ) -> Option<CallId> {
     let (observer, class) = (world::observer()?, class?);
-    let mut values = Vec::new();
-    arguments.each(&mut |argument| values.push(cx.heap().describe_value(argument)));
     let position = cx.position_of(Location::caller());
     let (name, position) = match target {
         // Generated code sends such a call from the method's declaration, not from the call site.
@@ -44,15 +44,21 @@ pub(crate) fn send(
         Target::Invoke(_) => (method_name(class.calls, number), position),
         Target::Creation => (class.name, position),
     };
-    let key = key_of(encoded).map_or(String::new(), |key| format!(" for key {key:?}"));
     let call = observer.send(SentCall {
         target,
         class: class.name,
-        text: format!("{name} ({}){key}", values.join(", ")),
+        text: call_text(name, arguments, key_of(encoded), cx),
         position,
     });
     tag(encoded, &call.0.to_le_bytes());
     Some(call)
+}
+
+fn call_text(name: &str, arguments: &impl Arguments, key: Option<&str>, cx: &Context) -> String {
+    let mut values = Vec::new();
+    arguments.each(&mut |argument| values.push(cx.heap().describe_value(argument)));
+    let key = key.map_or(String::new(), |key| format!(" for key {key:?}"));
+    format!("{name} ({}){key}", values.join(", "))
 }
 
 /// Reports the reply to a call, or the error that the caller got instead.

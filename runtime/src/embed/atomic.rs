@@ -10,7 +10,7 @@ use cmsl_client::call::atomic::{BEGIN, NEEDS_REFRESH, NOT_STORED};
 use cmsl_client::call::queued::Standing;
 use cmsl_client::call::{REFRESH, RESULT};
 use cmsl_client::{CallError, Reply};
-use cmsl_object::atomic::{AtomicFunction, Invocation, Planned, RequestId, Retries};
+use cmsl_object::atomic::{AtomicFunction, Home, Invocation, Planned, RequestId, Retries, inquire};
 use cmsl_object::{Predefined, ReplyHead};
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,8 +19,9 @@ use std::time::Duration;
 pub struct FunctionCall {
     /// The compiler's description of the function.
     pub function: &'static AtomicFunction,
-    /// The encoded arguments.
-    pub arguments: Arc<[u8]>,
+    /// The encoded arguments. If they are invalid, the home to ask for the reply to an earlier call with the
+    /// request id, which answers [`NOT_STORED`] if there is none.
+    pub arguments: Result<Arc<[u8]>, Home>,
     /// The request id, and the fingerprint of the call.
     pub request: Option<RequestId>,
     /// Time limit for all attempts together.
@@ -34,13 +35,20 @@ pub(super) async fn run(cluster: Cluster, call: FunctionCall) -> Result<Reply, C
     let expired = || late("the atomic function has not committed before its timeout");
     let mut retries = None;
     loop {
-        let (function, request, arguments) =
-            (call.function, call.request, Arc::clone(&call.arguments));
+        let (function, request, arguments) = (call.function, call.request, call.arguments.clone());
         let now = backend.now().nanos();
         let attempt = cluster.run(move |cx| {
             let retries = retries.map_or_else(|| Retries::starting_at(now), Ok)?;
-            let invocation = Invocation::new(function, arguments, request, retries);
-            Ok(((function.plan)(&invocation, cx), retries))
+            let invocation = |arguments| Invocation::new(function, arguments, request, retries);
+            let planned = match arguments {
+                Ok(arguments) => (function.plan)(&invocation(arguments), cx),
+                Err(home) => inquire(
+                    &invocation(Arc::default()),
+                    home,
+                    Planned::Reply(NOT_STORED.to_vec()),
+                ),
+            };
+            Ok((planned, retries))
         });
         let attempt = backend.wait(deadline, attempt).await.ok_or_else(expired)?;
         let (mut planned, mut so_far) =
@@ -59,14 +67,13 @@ pub(super) async fn run(cluster: Cluster, call: FunctionCall) -> Result<Reply, C
                     home,
                     arguments,
                     participants,
+                    key,
                 } => {
-                    break commit(
-                        &cluster,
-                        function.name,
-                        begin(home, arguments),
-                        &participants,
-                    )
-                    .await?;
+                    let begin = Request {
+                        key,
+                        ..begin(home, arguments)
+                    };
+                    break commit(&cluster, function.name, begin, &participants).await?;
                 }
                 Planned::Repeated {
                     home,

@@ -132,7 +132,7 @@ fn of_function(function: &'static AtomicFunction, request: Request) -> FunctionC
     FunctionCall {
         function,
         request: request.id.map(|id| (id, fingerprint())),
-        arguments: request.arguments.into(),
+        arguments: Ok(request.arguments.into()),
         timeout: request.timeout,
     }
 }

@@ -1,5 +1,6 @@
 //! The pool of sessions ([lanes](Lanes)) and the concurrency limit for a process's calls to one server.
 
+use super::shares::KeyShares;
 use cmsl_base::identity::ServerId;
 use cmsl_base::mutex::Mutex;
 use cmsl_base::sorted::SortedMap;
@@ -18,9 +19,24 @@ const TRIALS_MAX: usize = 16;
 const SERVERS_MAX: usize = 1 << 16;
 
 pub(super) struct Callee {
-    pub places: Arc<Semaphore>,
-    pub trial_places: Arc<Semaphore>,
+    pub places: Places,
+    pub trial_places: Places,
     pub state: Mutex<State>,
+}
+
+/// A limit on concurrent calls.
+pub(super) struct Places {
+    pub all: Arc<Semaphore>,
+    pub shares: KeyShares,
+}
+
+impl Places {
+    fn new(count: usize) -> Self {
+        Self {
+            all: Arc::new(Semaphore::new(count)),
+            shares: KeyShares::new(count),
+        }
+    }
 }
 
 impl Callee {
@@ -54,8 +70,8 @@ impl Callees {
             all.retain(|_, callee| Arc::strong_count(callee) > 1);
         }
         let callee = Arc::new(Callee {
-            places: Arc::new(Semaphore::new(LANES_MAX)),
-            trial_places: Arc::new(Semaphore::new(TRIALS_MAX)),
+            places: Places::new(LANES_MAX),
+            trial_places: Places::new(TRIALS_MAX),
             state: Mutex::default(),
         });
         all.insert(server, Arc::clone(&callee));

@@ -6,7 +6,7 @@
 //! large call, which would delay the others. It also serves where hosts cannot share connections.
 
 use super::backend::{Backend, Timer};
-use super::lanes::{Callee, Callees};
+use super::lanes::{Callee, Callees, Places};
 use super::request::{Request, exchange, late};
 use super::route::Route;
 use cmsl_base::clock::Time;
@@ -64,9 +64,12 @@ pub(super) struct Session {
     client: Pooled,
     kind: Kind,
     callee: Arc<Callee>,
-    _places: [OwnedSemaphorePermit; 2],
-    _trial: Option<OwnedSemaphorePermit>,
+    _places: (Place, OwnedSemaphorePermit),
+    _trial: Option<Place>,
 }
+
+/// A place of a server, and of its key if that was needed.
+type Place = (OwnedSemaphorePermit, Option<OwnedSemaphorePermit>);
 
 enum Kind {
     Shared(Id),
@@ -162,13 +165,13 @@ impl Sessions {
         let callee = self.callees.of(request.server);
         let mut trial = None;
         if callee.is_untried(request.method) {
-            let place = acquire(&callee.trial_places, backend, deadline).await?;
+            let place = acquire_for(request, &callee.trial_places, backend, deadline).await?;
             trial = callee.is_untried(request.method).then_some(place);
         }
-        let places = [
-            acquire(&callee.places, backend, deadline).await?,
+        let places = (
+            acquire_for(request, &callee.places, backend, deadline).await?,
             acquire(&self.places, backend, deadline).await?,
-        ];
+        );
         let is_large =
             request.arguments.len() > LARGE_BYTES || callee.has_large_reply(request.method);
         let shared = || {
@@ -299,6 +302,22 @@ impl Sessions {
             None => Err(late(NO_RESPONSE)),
         }
     }
+}
+
+async fn acquire_for(
+    request: &Request,
+    places: &Places,
+    backend: &Backend,
+    deadline: Time,
+) -> Result<Place, CallError> {
+    let share = match places
+        .shares
+        .of(request.server, request.key.as_deref(), &places.all)
+    {
+        Some(share) => Some(acquire(&share, backend, deadline).await?),
+        None => None,
+    };
+    Ok((acquire(&places.all, backend, deadline).await?, share))
 }
 
 async fn acquire(

@@ -6,6 +6,7 @@ use super::cluster::Cluster;
 use super::node::own_route;
 pub use super::observe::MethodName;
 use super::request::Request;
+pub use super::shares::KeyShares;
 use cmsl_base::identity::ServerId;
 use cmsl_base::wire::Wire as _;
 use cmsl_client::call::REFUSE;

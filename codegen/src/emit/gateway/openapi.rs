@@ -181,22 +181,21 @@ fn name_in_path(name: &str, about: &str) -> Json {
 }
 
 impl Document<'_> {
+    /// Returns the members of a request's body, each with its schema and whether it is required.
+    fn members<'a>(&mut self, parameters: &[super::Parameter<'a>]) -> Vec<(&'a str, Json, bool)> {
+        Vec::from_iter(parameters.iter().map(|(name, ty, default)| {
+            // Generators turn the keyword `default` into code, and support it only for some types.
+            let about = default.as_ref().map(|it| format!("By default `{it}`."));
+            let schema = self.schemas.of(*ty, Use::Argument);
+            (*name, schema.with("description", about), default.is_none())
+        }))
+    }
+
     fn path(&mut self, operation: &Operation<'_>, target: Target) -> (String, Json) {
         let class = self.program.class_name(operation.exposed.class);
         let name = &self.program.method(operation.exposed.method).name;
         let id = format!("{class}_{name}");
-        let members = operation.parameters.iter().map(|(name, ty, default)| {
-            // Generators turn the keyword `default` into code, and support it only for some types.
-            let about = default.as_ref().map(|it| format!("By default `{it}`."));
-            (
-                *name,
-                self.schemas
-                    .of(*ty, Use::Argument)
-                    .with("description", about),
-                default.is_none(),
-            )
-        });
-        let members: Vec<_> = members.collect();
+        let members = self.members(&operation.parameters);
         let is_required = members.iter().any(|it| it.2);
         let key = Key::Other(format!("{class}.{name}"));
         let body = (!members.is_empty()).then(|| {
@@ -310,9 +309,8 @@ impl Document<'_> {
     ) -> (String, Json) {
         let (program, function) = (self.program, self.program.function(id));
         let name = program.qualified(&function.name, function.module);
-        let parameters = program.parameters_of(CallTarget::Function(id));
-        let members = parameters.map(|(name, ty)| (name, self.schemas.of(ty, Use::Argument), true));
-        let members = record(Vec::from_iter(members), Use::Argument);
+        let members = self.members(&super::parameters(program, CallTarget::Function(id)));
+        let members = record(members, Use::Argument);
         let schema = self.schemas.define(
             Key::Other(format!("{name} function")),
             &format!("{name}_arguments"),

@@ -61,6 +61,8 @@ pub struct Class {
     pub is_stored: bool,
     /// Whether it is a `server class`.
     pub is_server: bool,
+    /// Whether atomic blocks of the program call servers of this class.
+    pub is_in_blocks: bool,
     /// The protocols other than `executive` with which the program creates servers of this class.
     pub protocols: Vec<String>,
     /// The base classes, the direct base first.
@@ -278,6 +280,7 @@ impl Class {
         Some(Self {
             is_stored: value.get("stored")? == &Value::Bool(true),
             is_server: is_true(value, "server"),
+            is_in_blocks: is_true(value, "in_blocks"),
             protocols: words(value, "protocols")?,
             bases: words(value, "bases")?,
             attributes: attributes.collect::<Option<_>>()?,
@@ -307,6 +310,7 @@ impl Class {
             ("was", !self.was.is_empty(), names(&self.was)),
             ("stored", true, self.is_stored.into()),
             ("server", self.is_server, true.into()),
+            ("in_blocks", self.is_in_blocks, true.into()),
             (
                 "protocols",
                 !self.protocols.is_empty(),
@@ -387,6 +391,7 @@ mod tests {
             was: vec![own("shop")],
             is_stored: true,
             is_server: true,
+            is_in_blocks: true,
             key_constructors: vec![Method {
                 name: "store".to_owned(),
                 result: "void".to_owned(),
@@ -446,6 +451,7 @@ mod tests {
       "was": ["shop"],
       "stored": true,
       "server": true,
+      "in_blocks": true,
       "protocols": ["logical"],
       "bases": ["base"],
       "key_constructors": [

@@ -126,11 +126,32 @@ pub type BlockId = (ServerId, u64);
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Prepare {
     pub block: BlockId,
-    /// The home's lowest number whose decision the participant has yet to acknowledge.
-    pub floor: u64,
+    /// The other participants.
+    pub others: Vec<ServerId>,
     pub age: Age,
     pub discards: bool,
     pub part: Part,
+}
+
+/// Tells a participant which finished blocks of a home it may forget.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Floor {
+    /// The participant has acknowledged the decisions of all its blocks with lower numbers.
+    pub number: u64,
+    /// Those of them that have committed, and that another participant has yet to acknowledge. If the home is
+    /// lost, only this participant may know their decisions.
+    pub committed: Vec<u64>,
+}
+
+/// What a server knows about a block.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Knowledge {
+    /// It is the home, and has the record.
+    Recorded,
+    Prepared,
+    Committed,
+    /// It has aborted the block, has never prepared it, or has forgotten it.
+    Nothing,
 }
 
 /// A command that a host sends to its own replica. Each can be repeated without harm.
@@ -140,7 +161,7 @@ pub enum Step {
     /// Tells a participant the decision.
     Finish {
         block: BlockId,
-        floor: u64,
+        floor: Floor,
         commits: bool,
     },
     /// Certifies the home's own part after all participants have voted yes, and decides.
@@ -159,11 +180,10 @@ pub enum Step {
     Forget(Vec<u64>),
     /// Makes a home that is being deleted refuse further blocks.
     Close,
-    /// An operator's decision on all prepared blocks of a home that is lost.
-    FinishAll {
-        home: ServerId,
-        commits: bool,
-    },
+    /// An operator's question for the overdue locks of a home that is lost.
+    ListOverdue(ServerId),
+    /// An operator's question about these blocks.
+    Inquire(Vec<BlockId>),
 }
 
 /// The result of a [`Step`].
@@ -176,8 +196,9 @@ pub enum StepResult {
     No(Vec<u8>),
     /// The step must be repeated when this lock has been released.
     Wait(u64),
-    /// The number of blocks that `FinishAll` has decided.
-    Count(u64),
+    /// The first overdue blocks, each with its number and its other participants.
+    Overdue(Vec<(u64, Vec<ServerId>)>),
+    Known(Vec<Knowledge>),
 }
 
 /// A message between the hosts of a home and a participant.
@@ -207,7 +228,14 @@ wire_struct!(Part, 3, { server, time, calls },
     check "the calls of a block": |it| it.calls.len() <= CALLS_MAX);
 wire_struct!(Begin, 8, { result_type, age, discards, outcome, home, participants },
     check "the participants of a block": Begin::has_distinct_parts);
-wire_struct!(Prepare, 8, { block, floor, age, discards, part });
+wire_struct!(Prepare, 8, { block, others, age, discards, part });
+wire_struct!(Floor, 2, { number, committed });
+wire_enum!(Knowledge, 1, "knowledge of a block" {
+    0 => Recorded,
+    1 => Prepared,
+    2 => Committed,
+    3 => Nothing,
+});
 wire_enum!(Step, 1, "step of a block" {
     0 => Prepare(prepare),
     1 => Finish { block, floor, commits },
@@ -215,14 +243,16 @@ wire_enum!(Step, 1, "step of a block" {
     3 => Abort { number, outcome },
     4 => Forget(numbers),
     5 => Close,
-    6 => FinishAll { home, commits },
+    6 => ListOverdue(home),
+    7 => Inquire(blocks),
 });
 wire_enum!(StepResult, 1, "result of a step" {
     0 => Done,
     1 => Yes(returned),
     2 => No(outcome),
     3 => Wait(lock),
-    4 => Count(count),
+    4 => Overdue(blocks),
+    5 => Known(knowledge),
 });
 wire_enum!(Message, 1, "message about a block" {
     0 => Ask(step, asker),

@@ -213,11 +213,11 @@ impl Client {
         })
     }
 
-    /// Whether a server may have yet to execute an earlier call of this client. In a method, the answer is the
-    /// same in every replay.
+    /// Whether an earlier call or deletion by this client may have yet to reach a server. In a method, the
+    /// answer is the same in every replay.
     #[must_use]
-    pub fn may_have_open_calls(&self, server: ServerId) -> bool {
-        self.nested.is_some() || self.session.has_open_calls(server)
+    pub fn may_be_ahead_of(&self, server: ServerId) -> bool {
+        self.nested.is_some() || self.session.is_ahead_of(server)
     }
 
     pub(super) fn submit(

@@ -86,6 +86,8 @@ pub enum Observation {
         calls: Vec<CallId>,
         seconds: f64,
     },
+    /// An attempt of an atomic block has ended at its caller.
+    Block(Box<BlockAttempt>),
     /// The code has caught `server_failed` or `outcome_unknown`.
     CaughtUnavailable,
     /// `settle ()` has ended in this way.
@@ -97,6 +99,29 @@ pub enum Observation {
     Printed(String),
     /// An exception has ended `main`.
     Uncaught(Failure),
+}
+
+/// One attempt of an atomic block.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct BlockAttempt {
+    /// Each call, with its class and a text such as `withdraw (3) returns 7`.
+    pub calls: Vec<(ServerId, &'static str, String)>,
+    pub end: BlockEnd,
+    /// The last `assert`, invariant or postcondition that has failed in a trial, and its server.
+    pub failed_check: Option<(ServerId, Failure)>,
+}
+
+/// The way in which an attempt of an atomic block ended.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum BlockEnd {
+    Committed,
+    /// This exception has left the block, and its calls are certified.
+    Undone(String),
+    #[default]
+    Conflict,
+    /// It could not be certified, and has raised this exception.
+    Failed(Failure),
 }
 
 /// The result of an execution.

@@ -9,6 +9,7 @@ use crate::problem::{self, Problem};
 use cmsl_runtime::call::keyed::check_key;
 use cmsl_runtime::client::Found;
 use cmsl_runtime::object::ARGUMENT_BYTES_MAX;
+use cmsl_runtime::object::atomic::Home;
 use cmsl_runtime::wire::{Wire as _, Writer};
 use percent_encoding::percent_decode_str;
 use std::borrow::Cow;
@@ -125,6 +126,39 @@ pub fn encode(
         fingerprint: fingerprint(method.about.name, &root),
         encoded: encode_parsed(model, method, &root, source, names),
     })
+}
+
+/// Returns the home of an atomic function and the key in it, even if the other arguments are invalid.
+pub fn home_of(
+    model: &Model,
+    function: &Method,
+    body: &[u8],
+    names: &mut Names<'_>,
+) -> Option<(Home, Option<String>)> {
+    let may_be_server = |class: usize| {
+        let mut family = model.classes[class].family.iter();
+        family.any(|it| model.classes[*it].about.is_server)
+    };
+    let mut parameters = function.about.parameters.iter().zip(&function.parameters);
+    let (parameter, class) = parameters.find_map(|(parameter, ty)| match *ty {
+        Type::Keyed(Some(class)) | Type::Reference(Some(class)) if may_be_server(class) => {
+            Some((parameter.0, class))
+        }
+        _ => None,
+    })?;
+    let root = parse(Source::Body(body)).ok()?;
+    let json = root.member(parameter)?;
+    let text = |name| required_text(json, name).ok();
+    let class = text("@class").map_or(Some(class), |it| model.index(it))?;
+    Some(
+        match (names.server(class, text("name")?).ok()?.0, text("key")) {
+            (Found::Server(server), _) => (Home::Server(server), None),
+            (Found::Keyed(partitions), None) => (Home::Among(partitions), None),
+            (Found::Keyed(partitions), Some(key)) => {
+                (Home::Server(partitions.of_key(key)), Some(key.to_owned()))
+            }
+        },
+    )
 }
 
 /// Returns [`Arguments::fingerprint`] for a method that this program need not have.

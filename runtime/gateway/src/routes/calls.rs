@@ -27,6 +27,7 @@ use cmsl_runtime::object::{Predefined, append_trailer};
 use futures_util::future::{Either, select};
 use receiver::Receiver;
 use repetitions::Inquiry;
+pub(super) use repetitions::unless_upgrading;
 use std::pin::pin;
 use std::time::Duration;
 
@@ -223,7 +224,10 @@ async fn send(
         arguments,
         memory,
     } = call;
-    let (about, permit) = (method.about, gateway.capacity.call(server.id).await?);
+    let (about, permit) = (
+        method.about,
+        gateway.capacity.call(server.id, server.key).await?,
+    );
     let seconds = headers::preference(headers, "wait")
         .and_then(|it| headers::number(it.strip_suffix('s').unwrap_or(it)));
     let wait = Duration::from_secs(seconds.unwrap_or(WAIT_SECONDS).min(WAIT_SECONDS_MAX));

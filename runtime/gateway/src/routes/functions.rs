@@ -1,6 +1,6 @@
 //! `POST /FUNCTION`: calls an atomic function, which runs at the gateway.
 
-use super::calls::{CALL_TIMEOUT, ResultTypes, respond};
+use super::calls::{CALL_TIMEOUT, ResultTypes, respond, unless_upgrading};
 use super::{Answer, headers, not_allowed};
 use crate::access::Caller;
 use crate::body::read_json;
@@ -12,9 +12,10 @@ use crate::names::Names;
 use crate::problem::{self, Problem};
 use axum::extract::Request;
 use axum::http::Method;
+use cmsl_runtime::call::atomic::NOT_STORED;
 use cmsl_runtime::embed::upstream::FunctionCall;
 use cmsl_runtime::identity::ServerId;
-use cmsl_runtime::object::atomic::CONFLICTS;
+use cmsl_runtime::object::atomic::{CONFLICTS, Home};
 use cmsl_runtime::object::{Predefined, ReplyHead};
 
 pub async fn answer(gateway: &Gateway, function: &Function, request: Request) -> Answer {
@@ -37,22 +38,43 @@ pub async fn answer(gateway: &Gateway, function: &Function, request: Request) ->
     let id = caller.request_id(headers::idempotency_key(&request.headers)?);
     let mut memory = Memory::default();
     let json = read_json(&request.headers, body, &gateway.capacity, &mut memory).await?;
+    let (model, method) = (&gateway.model, &function.method);
     let encode = |names: &mut Names<'_>| {
-        convert::encode(&gateway.model, &function.method, Source::Body(&json), names)
+        let arguments = convert::encode(model, method, Source::Body(&json), names);
+        (arguments, convert::home_of(model, method, &json, names))
     };
     let mut names = Names::new(gateway, &caller).of_any_server();
-    let arguments = names.convert(encode).await??;
-    let encoded = arguments.encoded?;
-    gateway.capacity.reserve(&mut memory, encoded.len())?;
-    // The home is not known yet, so all functions count as one server.
-    let _permit = gateway.capacity.call(ServerId::DIRECTORY).await?;
+    let (arguments, home) = names.convert(encode).await?;
+    let ((home, key), arguments) = (home.unzip(), arguments?);
+    let request = id.map(|id| (id, arguments.fingerprint));
+    // The arguments may have been valid for an earlier call with this key.
+    let (arguments, problem) = match (arguments.encoded, request.and(home)) {
+        (Ok(encoded), _) => {
+            gateway.capacity.reserve(&mut memory, encoded.len())?;
+            (Ok(encoded.into()), None)
+        }
+        (Err(problem), Some(home)) => (Err(home), Some(problem)),
+        (Err(problem), None) => return Err(problem),
+    };
+    let server = match home {
+        Some(Home::Server(server)) => server,
+        Some(Home::Among(partitions)) => partitions.first(),
+        _ => ServerId::DIRECTORY,
+    };
+    let _permit = gateway
+        .capacity
+        .call(server, key.flatten().as_deref())
+        .await?;
     let call = FunctionCall {
         function: function.code,
-        arguments: encoded.into(),
-        request: id.map(|id| (id, arguments.fingerprint)),
+        arguments,
+        request,
         timeout: Some(CALL_TIMEOUT),
     };
     let reply = gateway.upstream.call_function(call).await?;
+    if let Some(problem) = problem.filter(|_| *reply.body == NOT_STORED) {
+        return Err(unless_upgrading(gateway, problem));
+    }
     if let Ok(ReplyHead::Predefined {
         kind: Predefined::TimeoutExpired,
         message,

@@ -4,6 +4,7 @@ use super::blobs::Pin;
 use super::hosts::{AGAIN, Hosts};
 use super::instant::Instant;
 use super::manifest::{MANIFEST, Manifest};
+use super::selection::title;
 use super::{Failed, Selection, Sink};
 use crate::directory::Entry;
 use cmsl_base::identity::ServerId;
@@ -50,11 +51,17 @@ impl<'a> Captured<'a> {
                     )
                 }
             };
+            let partial = captured
+                .as_ref()
+                .filter(|_| *selection != Selection::default());
+            let omission = partial.and_then(|it| it.omitted_home(hosts));
             attempts += 1;
             unfinished += u32::from(is_unfinished && missing.is_none());
-            let can_improve = missing.is_some() || (is_unfinished && unfinished <= DOUBLINGS_MAX);
+            let can_improve = missing.is_some()
+                || omission.is_some()
+                || (is_unfinished && unfinished <= DOUBLINGS_MAX);
             if !can_improve || attempts == ATTEMPTS_MAX {
-                return Ok(captured);
+                return omission.map_or(Ok(captured), Err);
             }
             drop(captured);
             if let Some(server) = missing {
@@ -109,6 +116,20 @@ impl<'a> Captured<'a> {
 
     fn lacks(&self, entry: &Entry) -> bool {
         entry.properties().has_log && self.instant.report(entry.id).is_none()
+    }
+
+    /// Returns an error if a server has a lock whose home is left out. Its block could never be finished.
+    fn omitted_home(&self, hosts: &Hosts<'_>) -> Option<Failed> {
+        let selected = BTreeSet::from_iter(hosts.selected.iter().map(|it| it.id));
+        hosts.selected.iter().find_map(|entry| {
+            let mut homes = self.instant.report(entry.id)?.homes.iter();
+            let home = homes.find(|it| !selected.contains(it))?;
+            Some(Failed::new(format_args!(
+                "no backup was written, because {} takes part in atomic blocks of {home}, which the backup \
+                 leaves out. Include that server or, if it is lost for good, run `kernel decide` first",
+                title(entry)
+            )))
+        })
     }
 
     /// Whether the image lacks invoked calls, or needs the same program only because a method was a bit slow.

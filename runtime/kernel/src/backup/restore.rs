@@ -17,11 +17,13 @@ use crate::options::KernelOptions;
 use crate::replication::DirectoryBackup;
 use cmsl_base::identity::{HostId, ServerId, VERSION_MAX};
 use cmsl_base::wire::{Part, Wire, WireError};
+use cmsl_client::call::atomic::BlockId;
 use cmsl_client::call::directory::Tokens;
-use cmsl_object::Program;
+use cmsl_object::{Agenda, Program};
 use cmsl_protocol::{EndedSessions, ReplicaId};
 use cmsl_storage::disk::RealDisk;
 use cmsl_storage::{FRAGMENTS, Folder, FragmentFiles, StorageError, Store, log_name, private};
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 use std::{fs, io};
@@ -148,20 +150,53 @@ fn part_of(program: &Program, whole: &impl Source, entry: &Entry) -> Result<Part
     part.map_err(|why| Failed::new(format_args!("{server} ({name}): {why}")))
 }
 
-/// Checks that this program can load a server's state.
-pub(super) fn check(program: &Program, entry: &Entry, state: &Part) -> Result<(), Failed> {
+/// Checks that this program can load a server's state. Returns its agenda.
+pub(super) fn check(
+    program: &Program,
+    entry: &Entry,
+    state: &Part,
+) -> Result<Option<Arc<Agenda>>, Failed> {
     let (server, class) = (entry.id, &entry.class);
     let missing = || Failed::new(unknown_class(server, class));
     let known = program.class(class).ok_or_else(missing)?;
     let mut service = known.blank_for(state);
     let read = service.restore(state).and_then(|()| service.review());
-    read.map_err(|why| Failed::new(format_args!("{server} ({class}): {why}")))
+    read.map_err(|why| Failed::new(format_args!("{server} ({class}): {why}")))?;
+    Ok(service.agenda())
+}
+
+/// Finds the atomic blocks that hold locks, although their homes have no records of them. A backup of one
+/// instant has none.
+#[derive(Default)]
+struct Orphans {
+    locks: Vec<BlockId>,
+    records: BTreeSet<BlockId>,
+}
+
+impl Orphans {
+    fn add(&mut self, server: ServerId, agenda: &Agenda) {
+        self.locks.extend(agenda.locks().map(|it| it.block));
+        self.records
+            .extend(agenda.records_after(0).map(|it| (server, it.number)));
+    }
+
+    fn warnings(&self) -> impl Iterator<Item = String> {
+        let orphans = self.locks.iter().filter(|it| !self.records.contains(it));
+        BTreeSet::from_iter(orphans.map(|it| it.0)).into_iter().map(|home| {
+            format!(
+                "warning: atomic blocks of {home} hold locks, and the backup lacks their outcome. Calls \
+                 to their keys wait until you run `kernel decide {}` in the restored cluster",
+                home.0
+            )
+        })
+    }
 }
 
 /// The directory of a cluster that is restored on one host.
 pub(super) struct Restoration<'a> {
     program: &'a Program,
     manifest: Manifest,
+    orphans: Orphans,
     old_tokens: Arc<Tokens>,
     host: HostId,
     catalogue: Catalogue,
@@ -181,6 +216,7 @@ impl<'a> Restoration<'a> {
         let catalogue = Catalogue::from_bytes(directory.state()).map_err(Failed::new)?;
         let mut servers = whole.servers();
         servers.retain(|server| *server != ServerId::DIRECTORY);
+        let mut orphans = Orphans::default();
         for server in &servers {
             let entry = catalogue.entry(*server);
             let entry = entry.ok_or_else(|| {
@@ -189,7 +225,9 @@ impl<'a> Restoration<'a> {
                 ))
             })?;
             let state = entry.policy().state_in(&part_of(program, whole, entry)?);
-            check(program, entry, &state.map_err(unreadable(*server))?)?;
+            if let Some(agenda) = check(program, entry, &state.map_err(unreadable(*server))?)? {
+                orphans.add(*server, &agenda);
+            }
             if entry.layout().is_some() {
                 blobs::check(whole, *server)?;
             }
@@ -204,6 +242,7 @@ impl<'a> Restoration<'a> {
         Ok(Self {
             program,
             manifest: Manifest::stored_in(whole)?,
+            orphans,
             old_tokens,
             host,
             directory: directory.with_state(Part::from(catalogue.to_bytes())),
@@ -212,7 +251,9 @@ impl<'a> Restoration<'a> {
     }
 
     pub(super) fn remarks(&self) -> Vec<String> {
-        self.manifest.remarks_for(self.program, &self.catalogue)
+        let mut remarks = self.manifest.remarks_for(self.program, &self.catalogue);
+        remarks.extend(self.orphans.warnings());
+        remarks
     }
 
     /// Passes the first snapshot of each replica to `save`, and writes the content of blob stores to `fragments`.

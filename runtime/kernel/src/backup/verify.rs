@@ -85,7 +85,7 @@ impl Checker<'_> {
         let state = entry.policy().state_in(&bytes.into());
         let state =
             state.map_err(|why| Failed::new(format_args!("cannot read {server}: {why}")))?;
-        check(self.program, entry, &state)
+        check(self.program, entry, &state).map(drop)
     }
 }
 

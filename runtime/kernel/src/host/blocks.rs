@@ -32,7 +32,7 @@ impl Host {
         let hosts = host.map(|it| vec![it]).or_else(all).unwrap_or_default();
         let may_forward = host.is_some() && matches!(message, Message::Ask(..));
         for to in hosts {
-            self.pass_block_message(to, server, message.clone(), may_forward, now, effects)?;
+            self.pass_block_message(to, (server, message.clone(), may_forward), now, effects)?;
         }
         Ok(())
     }
@@ -40,9 +40,7 @@ impl Host {
     fn pass_block_message(
         &mut self,
         to: HostId,
-        server: ServerId,
-        message: Message,
-        may_forward: bool,
+        (server, message, may_forward): (ServerId, Message, bool),
         now: Time,
         effects: &mut Vec<Effect>,
     ) -> Result<(), Fatal> {
@@ -133,7 +131,7 @@ impl Host {
             Ok(())
         })?;
         forwarded.map_or(Ok(()), |(message, leader)| {
-            self.pass_block_message(leader, server, message, false, now, effects)
+            self.pass_block_message(leader, (server, message, false), now, effects)
         })
     }
 }

@@ -60,6 +60,14 @@ impl Replica {
         (self.attendant.agenda.as_ref()).is_some_and(|it| it.record_count() > 0)
     }
 
+    /// Returns the homes of the blocks that hold locks, in order.
+    pub(super) fn lock_homes(&self) -> Vec<ServerId> {
+        let locks = self.attendant.agenda.iter().flat_map(|it| it.locks());
+        let mut homes = Vec::from_iter(locks.map(|it| it.block.0));
+        homes.dedup();
+        homes
+    }
+
     /// Whether the replica must stay awake for atomic blocks.
     pub(super) fn has_block_work(&self) -> bool {
         self.has_records()

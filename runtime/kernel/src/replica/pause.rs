@@ -168,6 +168,7 @@ impl Replica {
             stuck_method: stuck.map(|it| it.method),
             code: (self.versions.waits_after() != Some(self.state.committed))
                 .then_some(self.class.code),
+            homes: self.lock_homes(),
         };
         (report, image)
     }

@@ -1,12 +1,12 @@
 //! The state of the atomic blocks that have participants: a *record* for each at its home, and a *lock* at
 //! each participant.
 
-use super::{Agenda, Change, Entries, Entry, Queue, WAITING_BYTES_MAX, WAITING_MAX};
+use super::{Agenda, Change, Entry, Queue, WAITING_BYTES_MAX, WAITING_MAX};
 use cmsl_base::identity::ServerId;
 use cmsl_base::wire::forms::Form;
 use cmsl_base::wire::{Reader, Wire, WireError, Writer};
 use cmsl_base::{wire_enum, wire_struct};
-use cmsl_client::call::atomic::{Age, Begin, BlockId};
+use cmsl_client::call::atomic::{Age, Begin, BlockId, Floor, Knowledge};
 use imbl::OrdMap;
 use std::sync::Arc;
 
@@ -35,6 +35,8 @@ pub enum Progress {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Lock {
     pub block: BlockId,
+    /// The other participants.
+    pub(crate) others: Vec<ServerId>,
     pub(crate) age: Age,
     /// The time of the `Prepare`, in nanoseconds since 1970.
     pub since: i64,
@@ -57,7 +59,7 @@ pub(crate) enum BlockChange {
     /// Removes the lock of a block, if it has one, and notes that the block is finished.
     Finish(BlockId, bool),
     /// Notes that all blocks of a home with lower numbers are finished.
-    Floor(BlockId),
+    Floor(ServerId, Floor),
 }
 
 wire_struct!(Record, 3, { number, progress });
@@ -65,7 +67,7 @@ wire_enum!(Progress, 1, "progress of a block" {
     0 => Undecided { begin, request },
     1 => Decided { commits, participants },
 });
-wire_struct!(Lock, 8, { block, age, since, keys, timers as Timers, returned });
+wire_struct!(Lock, 8, { block, others, age, since, keys, timers as Timers, returned });
 
 /// The form of a lock's changes. It admits no change that contains others, so decoding cannot recurse.
 struct Timers;
@@ -92,7 +94,7 @@ wire_enum!(BlockChange, 1, "change of a block" {
     3 => Close,
     4 => Lock(lock),
     5 => Finish(block, commits),
-    6 => Floor(block),
+    6 => Floor(home, floor),
 });
 
 #[derive(Clone, Debug, Default)]
@@ -104,18 +106,15 @@ pub(super) struct Blocks {
     locks: OrdMap<BlockId, Arc<Lock>>,
     /// The same locks, with the token of each key in place of the number.
     locks_by_key: OrdMap<BlockId, Arc<Lock>>,
-    /// For each home, its floor at number 0, and an entry for each finished block from the floor on.
-    finished: Entries,
+    floors: OrdMap<ServerId, Arc<Floor>>,
+    /// The finished blocks from the floors on, and whether they have committed.
+    finished: OrdMap<BlockId, bool>,
     /// The number and the size of the timers that the locks are to set.
     pub timers: (usize, usize),
 }
 
 fn by_key(token: u64) -> BlockId {
     (ServerId::DIRECTORY, token)
-}
-
-fn position((home, number): BlockId) -> (i64, u64) {
-    (home.0.cast_signed(), number)
 }
 
 fn bytes_of(begin: &Begin) -> usize {
@@ -201,14 +200,25 @@ impl Agenda {
     }
 
     pub(crate) fn floor_of(&self, home: ServerId) -> u64 {
-        let floor = (self.blocks.as_ref()).and_then(|it| it.finished.get(&position((home, 0))));
+        let floor = (self.blocks.as_ref()).and_then(|it| it.floors.get(&home));
         floor.map_or(0, |it| it.number)
     }
 
     /// Whether a `Prepare` of this block is late, and must be ignored.
     pub(crate) fn is_finished(&self, block: BlockId) -> bool {
         block.1 < self.floor_of(block.0)
-            || (self.blocks.as_ref()).is_some_and(|it| it.finished.contains_key(&position(block)))
+            || (self.blocks.as_ref()).is_some_and(|it| it.finished.contains_key(&block))
+    }
+
+    /// Returns what a participant knows about a block.
+    pub(crate) fn knowledge_of(&self, block @ (home, number): BlockId) -> Knowledge {
+        let is_kept = |floor: &Arc<Floor>| floor.committed.contains(&number);
+        match &self.blocks {
+            Some(it) if it.locks.contains_key(&block) => Knowledge::Prepared,
+            Some(it) if it.finished.get(&block) == Some(&true) => Knowledge::Committed,
+            Some(it) if it.floors.get(&home).is_some_and(is_kept) => Knowledge::Committed,
+            _ => Knowledge::Nothing,
+        }
     }
 
     pub(super) fn apply_to_blocks(&mut self, change: &BlockChange) {
@@ -229,12 +239,11 @@ impl Agenda {
             BlockChange::Lock(lock) => self.lock(lock),
             &BlockChange::Finish(block, commits) => {
                 self.unlock(block, commits);
-                if block.1 >= self.floor_of(block.0).max(1) {
-                    let finished = &mut self.blocks_mut().finished;
-                    finished.insert(position(block), Arc::default());
+                if !self.is_finished(block) {
+                    self.blocks_mut().finished.insert(block, commits);
                 }
             }
-            &BlockChange::Floor(block) => self.raise_floor(block),
+            BlockChange::Floor(home, floor) => self.raise_floor(*home, floor),
         }
     }
 
@@ -298,20 +307,16 @@ impl Agenda {
         }
     }
 
-    fn raise_floor(&mut self, (home, number): BlockId) {
-        if number <= self.floor_of(home) {
+    fn raise_floor(&mut self, home: ServerId, floor: &Floor) {
+        if floor.number <= self.floor_of(home) {
             return;
         }
-        let finished = &mut self.blocks_mut().finished;
-        let covered = finished.range(position((home, 0))..position((home, number)));
-        for key in Vec::from_iter(covered.map(|(key, _)| *key)) {
-            finished.remove(&key);
+        let blocks = self.blocks_mut();
+        let covered = blocks.finished.range((home, 0)..(home, floor.number));
+        for block in Vec::from_iter(covered.map(|(block, _)| *block)) {
+            blocks.finished.remove(&block);
         }
-        let floor = Entry {
-            number,
-            ..Entry::default()
-        };
-        finished.insert(position((home, 0)), Arc::new(floor));
+        blocks.floors.insert(home, Arc::new(floor.clone()));
     }
 
     /// Returns the changes that build this state. They must precede those that depend on the locks.
@@ -319,17 +324,46 @@ impl Agenda {
         let Some(blocks) = &self.blocks else {
             return Vec::new();
         };
-        let finished = blocks.finished.iter().map(|(&(home, number), entry)| {
-            let home = ServerId(home.cast_unsigned());
-            match number {
-                0 => BlockChange::Floor((home, entry.number)),
-                _ => BlockChange::Finish((home, number), false),
-            }
-        });
-        let changes = finished
+        let (floors, finished) = (blocks.floors.iter(), blocks.finished.iter());
+        let changes = floors
+            .map(|(home, floor)| BlockChange::Floor(*home, Floor::clone(floor)))
+            .chain(finished.map(|(block, commits)| BlockChange::Finish(*block, *commits)))
             .chain(blocks.records.values().cloned().map(BlockChange::Record))
             .chain(blocks.locks.values().cloned().map(BlockChange::Lock))
             .chain(blocks.is_closed.then_some(BlockChange::Close));
         changes.map(Change::Block).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const HOME: ServerId = ServerId(7);
+
+    #[test]
+    fn commit_is_known_until_the_home_lets_it_be_forgotten_and_survives_a_snapshot() {
+        let floor = |number, committed: &[u64]| {
+            let committed = committed.to_vec();
+            BlockChange::Floor(HOME, Floor { number, committed })
+        };
+        let finish = |number, commits| BlockChange::Finish((HOME, number), commits);
+        let mut agenda = Agenda::default();
+        for (change, expected) in [
+            (finish(1, true), &[1][..]),
+            (finish(1, false), &[1]),
+            (finish(2, false), &[1]),
+            (finish(3, true), &[1, 3]),
+            (floor(3, &[1]), &[1, 3]),
+            (floor(2, &[]), &[1, 3]),
+            (floor(4, &[3]), &[3]),
+        ] {
+            agenda.apply_to_blocks(&change);
+            let mut copy = Agenda::default();
+            agenda.block_changes().iter().for_each(|it| copy.apply(it));
+            let known = (1..5).filter(|it| copy.knowledge_of((HOME, *it)) == Knowledge::Committed);
+            assert_eq!(Vec::from_iter(known), expected, "{change:?}");
+            assert!(copy.is_finished((HOME, 1)) && !copy.is_finished((HOME, 4)));
+        }
     }
 }

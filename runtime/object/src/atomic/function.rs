@@ -6,6 +6,7 @@ use crate::call::{Answer, Call, encode_raised, misread};
 use crate::exception::{Cause, Outcome, Predefined, Raised};
 use crate::limits::{self, CallLimits};
 use crate::store::{AnyStore, Store};
+use crate::value::Text;
 use crate::{Context, append_trailer, exhausted};
 use cmsl_base::identity::ServerId;
 use cmsl_client::CallError;
@@ -60,6 +61,8 @@ pub enum Planned {
         home: ServerId,
         arguments: Vec<u8>,
         participants: Vec<ServerId>,
+        /// The key of the home's first call.
+        key: Option<Text>,
     },
     /// The function has ended with this reply, and needs no certification.
     Reply(Vec<u8>),
@@ -116,16 +119,22 @@ pub fn plan<S: Store + Default>(
     {
         return planned;
     }
+    inquire(invocation, home, planned)
+}
+
+/// Plans to ask the home for the reply under the request id, and to do `otherwise` if there is none.
+#[must_use]
+pub fn inquire(invocation: &Invocation, home: Home, otherwise: Planned) -> Planned {
     let empty = *Attempt::new(&invocation.retries);
-    match self::planned(empty, home, true, NOT_STORED.to_vec(), invocation) {
+    match planned(empty, home, true, NOT_STORED.to_vec(), invocation) {
         Ok(Planned::Begin {
             home, arguments, ..
         }) => Planned::Repeated {
             home,
             arguments,
-            otherwise: Box::new(planned),
+            otherwise: Box::new(otherwise),
         },
-        _ => planned,
+        _ => otherwise,
     }
 }
 
@@ -188,5 +197,7 @@ fn planned(
         home: begin.home.server,
         arguments,
         participants: begin.participants.iter().map(|it| it.server).collect(),
+        key: (begin.home.calls.first())
+            .and_then(|it| Some(crate::parameters::key_of(&it.bytes)?.into())),
     })
 }

@@ -191,18 +191,14 @@ impl Heap {
         self.images.0.get_or_insert_default()
     }
 
-    /// Drops the images of these blocks, after restoring them if `restores`. Pushes an undo record, and
-    /// returns the delta.
-    pub(crate) fn release_images(&mut self, blocks: &[BlockId], restores: bool) -> Vec<u8> {
+    /// Drops the images of a block, after restoring them if `restores`. Pushes an undo record, and returns
+    /// the delta.
+    pub(crate) fn release_images(&mut self, block: BlockId, restores: bool) -> Vec<u8> {
         let mut delta = Writer::new();
-        for block in blocks.iter().filter(|it| self.images.of(**it).is_some()) {
-            if delta.is_empty() {
-                delta.u8(DEFINED);
-                delta.varint(self.allocator.next_id);
-            }
-            cmsl_base::tagged!(delta, RELEASE, block, &restores);
-        }
-        if !delta.is_empty() {
+        if self.images.of(block).is_some() {
+            delta.u8(DEFINED);
+            delta.varint(self.allocator.next_id);
+            cmsl_base::tagged!(delta, RELEASE, &block, &restores);
             delta.u8(END_OF_VALUES);
         }
         let applied = self.apply(delta.as_slice());

@@ -3,7 +3,9 @@
 use super::*;
 use crate::class::{Attribute, Class};
 use crate::definition::Classes;
+use crate::heap::Writes;
 use crate::reference::Ref;
+use cmsl_base::identity::ServerId;
 use cmsl_base::wire::Writer;
 
 #[derive(Clone, Default)]
@@ -88,4 +90,29 @@ fn an_inverse_is_not_new_when_its_relation_is_moved_or_renamed() {
 #[test]
 fn an_inverse_of_another_relation_is_new() {
     assert!(!is_accepted("owner::toy"));
+}
+
+#[test]
+fn new_inverse_must_also_hold_after_the_abort_of_a_prepared_block() {
+    const CLASSES: &[ClassInfo] = &[Keeper::INFO, Owner::INFO, Pet::INFO];
+    let is_accepted = |block| {
+        let heap: &mut Heap = &mut Heap::<()>::new(Classes::of(CLASSES));
+        heap.start(Some(RULES_MARK), Writes::Logged);
+        let pet = Ref::local(heap.create(Box::new(Pet::default())));
+        let root = heap.create(Box::new(Owner {
+            base: Keeper { pet },
+        }));
+        heap.set_own(root);
+        assert!(heap.complete().is_ok());
+        heap.definitions
+            .write_rules(0, RULES_MARK, &mut Writer::new());
+        heap.keep_images(block);
+        heap.start(None, Writes::Compared);
+        let owner: &mut dyn std::any::Any = heap.change(root).unwrap();
+        *owner.downcast_mut().unwrap() = Owner::default();
+        assert!(heap.complete().is_ok());
+        heap.review(&of(&Owner::INFO, CLASSES)).is_ok()
+    };
+    assert!(is_accepted(None));
+    assert!(!is_accepted(Some((ServerId(1), 1))));
 }

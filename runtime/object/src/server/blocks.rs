@@ -17,8 +17,8 @@ use certify::conflict;
 use cmsl_base::wire::{Reader, Wire};
 use cmsl_client::call::RESULT;
 use cmsl_client::call::atomic::{
-    Age, BEGIN, BYTES_MAX, Begin, BlockId, NEEDS_REFRESH, NOT_STORED, Part, Prepare, STEP, Step,
-    StepResult, Tried, read_arguments,
+    Age, BEGIN, BYTES_MAX, Begin, BlockId, Knowledge, NEEDS_REFRESH, NOT_STORED, Part, Prepare,
+    STEP, Step, StepResult, Tried, read_arguments,
 };
 use cmsl_client::call::queued::{QUEUE_IS_FULL, Standing};
 use std::sync::Arc;
@@ -30,6 +30,8 @@ const RETURNED_BYTES_MAX: usize = BYTES_MAX;
 
 /// The age in nanoseconds from which an operator may decide a block.
 const OVERDUE_AFTER: i64 = 4_000_000_000;
+/// Maximum number of blocks in one answer to an operator.
+const OVERDUE_MAX: usize = 1024;
 
 /// Stands for a lock while a call waits for the decisions of its own server.
 const DECISIONS: u64 = u64::MAX;
@@ -309,19 +311,28 @@ impl Replica {
                 floor,
                 commits,
             } => {
-                self.raise_floor((block.0, floor));
-                return (self.finish_blocks(&[block], commits), StepResult::Done);
+                if agenda.floor_of(block.0) < floor.number {
+                    self.change_blocks(BlockChange::Floor(block.0, floor));
+                }
+                return (self.finish_block(block, commits), StepResult::Done);
             }
-            Step::FinishAll { home, commits } => {
+            Step::ListOverdue(home) => {
                 // A younger lock shows that the home is at work.
                 let overdue = environment.now.saturating_sub(OVERDUE_AFTER);
-                let blocks = agenda
+                let locks = agenda
                     .locks()
-                    .filter(|it| it.since <= overdue)
-                    .map(|it| it.block);
-                let blocks = Vec::from_iter(blocks.filter(|it| it.0 == home));
-                let count = StepResult::Count(blocks.len() as u64);
-                return (self.finish_blocks(&blocks, commits), count);
+                    .filter(|it| it.block.0 == home && it.since <= overdue);
+                let blocks = locks
+                    .take(OVERDUE_MAX)
+                    .map(|it| (it.block.1, it.others.clone()));
+                StepResult::Overdue(blocks.collect())
+            }
+            Step::Inquire(blocks) => {
+                let knowledge = |block @ (home, number): BlockId| match agenda.record(number) {
+                    Some(_) if home == environment.server => Knowledge::Recorded,
+                    _ => agenda.knowledge_of(block),
+                };
+                StepResult::Known(blocks.into_iter().map(knowledge).collect())
             }
             Step::Decide {
                 number,
@@ -345,16 +356,6 @@ impl Replica {
         };
         self.heap_mut().push_empty_record();
         (Vec::new(), result)
-    }
-
-    fn raise_floor(&mut self, (home, floor): BlockId) {
-        if self
-            .agendas
-            .live()
-            .is_none_or(|it| it.floor_of(home) < floor)
-        {
-            self.change_blocks(BlockChange::Floor((home, floor)));
-        }
     }
 
     /// Pushes no undo record if it fails.
@@ -391,6 +392,7 @@ impl Replica {
         }
         let lock = Lock {
             block,
+            others: prepare.others.clone(),
             age: prepare.age,
             since: environment.now,
             keys: keys.iter().map(|it| it.token()).collect(),
@@ -398,19 +400,16 @@ impl Replica {
             returned: returned.clone(),
         };
         let delta = self.keep_calls(&mut executed);
-        self.raise_floor((block.0, prepare.floor));
         self.change_blocks(BlockChange::Lock(Arc::new(lock)));
         Ok((delta, StepResult::Yes(returned)))
     }
 
-    fn finish_blocks(&mut self, blocks: &[BlockId], commits: bool) -> Vec<u8> {
-        for &block in blocks {
-            let lock = self.agendas.live().and_then(|it| it.lock_of(block));
-            let keys = lock.iter().flat_map(|it| &it.keys);
-            self.lock_events.released.extend(keys);
-            self.change_blocks(BlockChange::Finish(block, commits));
-        }
-        let delta = self.heap_mut().release_images(blocks, !commits);
+    fn finish_block(&mut self, block: BlockId, commits: bool) -> Vec<u8> {
+        let lock = self.agendas.live().and_then(|it| it.lock_of(block));
+        let keys = lock.iter().flat_map(|it| &it.keys);
+        self.lock_events.released.extend(keys);
+        self.change_blocks(BlockChange::Finish(block, commits));
+        let delta = self.heap_mut().release_images(block, !commits);
         self.check_transaction(&delta);
         delta
     }

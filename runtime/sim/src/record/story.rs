@@ -14,7 +14,10 @@ use cmsl_base::clock::Time;
 use cmsl_base::identity::{HostId, ServerId};
 use cmsl_base::random::Random;
 use cmsl_base::sorted::SortedMap;
-use cmsl_client::world::{CallId, Ending, Failure, Finished, Observation, SentCall, Target};
+use cmsl_client::world::{
+    AgendaEvents, BlockAttempt, BlockEnd, CallId, Ending, ExecutionId, Failure, Finished,
+    Observation, SentCall, Target,
+};
 use std::collections::BTreeSet;
 
 /// Maximum number of steps and executions kept. Later checks still count.
@@ -30,6 +33,7 @@ pub(crate) enum Step {
     Received(CallId, u32),
     Failed(CallId, String),
     TimedOut(Vec<CallId>, f64),
+    Block(Box<BlockAttempt>),
     Settled(&'static str),
     Deleted(ServerId),
     Printed(String),
@@ -169,14 +173,10 @@ impl Story {
             Observation::Created(call) => self.creating = self.creating.filter(|it| *it != call),
             Observation::Failed { call, exception } => {
                 self.creating = self.creating.filter(|it| *it != call);
-                // Calls also fail when the exiting program deletes its servers, which excuses nothing.
-                let counts = self.uncaught.is_none() && !self.has_main_returned;
-                self.handling.has_failed_call |= counts;
-                if let Some(running) = self.running.get_mut(&actor) {
-                    running.has_failed_call |= counts;
-                }
+                self.note_failed_call(actor);
                 self.step(actor, Step::Failed(call, exception), now);
             }
+            Observation::Block(attempt) => self.end_attempt(actor, attempt, now),
             Observation::CaughtUnavailable => match self.running.get_mut(&actor) {
                 Some(running) => running.has_caught = true,
                 None => self.handling.is_caught_by_main = true,
@@ -197,6 +197,44 @@ impl Story {
             }
             Observation::Uncaught(failure) => self.uncaught = Some(failure),
         }
+    }
+
+    fn note_failed_call(&mut self, actor: Actor) {
+        // Calls also fail when the exiting program deletes its servers, which excuses nothing.
+        let counts = self.uncaught.is_none() && !self.has_main_returned;
+        self.handling.has_failed_call |= counts;
+        if let Some(running) = self.running.get_mut(&actor) {
+            running.has_failed_call |= counts;
+        }
+    }
+
+    /// A check that has failed in an atomic block counts once the block is certified.
+    fn end_attempt(&mut self, actor: Actor, attempt: Box<BlockAttempt>, now: Time) {
+        match (&attempt.end, &attempt.failed_check) {
+            (BlockEnd::Failed(_), _) => self.note_failed_call(actor),
+            (BlockEnd::Committed | BlockEnd::Undone(_), Some((server, failure))) => {
+                self.failed.get_or_insert(Box::new(Finished {
+                    id: ExecutionId {
+                        call: CallId(0),
+                        server: *server,
+                        digest: 0,
+                    },
+                    reply: 0,
+                    ending: Ending::Raised(failure.clone()),
+                    has_written: false,
+                    changes: Vec::new(),
+                    state: None,
+                    failed_check: Some(failure.clone()),
+                    agenda: AgendaEvents::default(),
+                }));
+            }
+            _ => {}
+        }
+        if attempt.end == BlockEnd::Committed {
+            self.last_change = Some(now);
+        }
+        self.advance();
+        self.step(actor, Step::Block(attempt), now);
     }
 
     /// Records a fault that has just been injected.

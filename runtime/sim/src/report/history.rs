@@ -11,7 +11,7 @@ use super::line::{Access, Line, Rank, mark_interleavings, seconds};
 use cmsl_base::clock::Time;
 use cmsl_base::identity::ServerId;
 use cmsl_base::sorted::{Sort, SortedMap};
-use cmsl_client::world::{CallId, Ending, Finished, SentCall, Target};
+use cmsl_client::world::{BlockAttempt, BlockEnd, CallId, Ending, Finished, SentCall, Target};
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::time::Duration;
@@ -363,6 +363,7 @@ impl History {
                         format!("accept times out after {seconds} s, waiting for {first}{rest}");
                     (Rank::Suspect, text)
                 }
+                Step::Block(attempt) => self.tell_block(attempt, *at),
                 Step::Settled(how) => (Rank::Suspect, format!("settle () {how}")),
                 Step::Deleted(server) => {
                     self.waits.remove(server);
@@ -373,6 +374,30 @@ impl History {
             self.lines
                 .push(Line::new(*at, rank, format!("{name}: {text}")));
         }
+    }
+
+    fn tell_block(&mut self, attempt: &BlockAttempt, at: Time) -> (Rank, String) {
+        let (rank, end) = match &attempt.end {
+            BlockEnd::Committed => (Rank::Routine, "commits".to_owned()),
+            BlockEnd::Undone(class) => (Rank::Notable, format!("is undone by {class}")),
+            BlockEnd::Failed(it) => (
+                Rank::Suspect,
+                format!("raises {}: {}", it.class, it.message),
+            ),
+            _ => (Rank::Routine, "has a conflict".to_owned()),
+        };
+        let mut calls = Vec::new();
+        for (server, class, text) in &attempt.calls {
+            self.classes.entry(*server).or_insert(class);
+            calls.push(format!("{}: {text}", self.server(*server)));
+            // The caller does not know the state that its block leaves.
+            if attempt.end == BlockEnd::Committed
+                && self.states.get(server).is_some_and(|it| it.0 <= at)
+            {
+                self.states.remove(server);
+            }
+        }
+        (rank, format!("atomic {{ {} }} {end}", calls.join("; ")))
     }
 
     fn tell_faults(&mut self, story: &Story) {
@@ -420,7 +445,11 @@ fn calls_of<'a>(caller: &'a Caller<'_>) -> Vec<Call<'a>> {
                     .entry(*id)
                     .and_modify(|call| call.failures.push((at, exception)));
             }
-            Step::TimedOut(..) | Step::Settled(_) | Step::Deleted(_) | Step::Printed(_) => {}
+            Step::TimedOut(..)
+            | Step::Block(_)
+            | Step::Settled(_)
+            | Step::Deleted(_)
+            | Step::Printed(_) => {}
         }
     }
     let mut calls: Vec<Call<'a>> = calls.into_values().collect();

@@ -6,12 +6,15 @@ use crate::SECOND;
 use crate::blocks::testing::{self, TestCluster};
 use crate::blocks::{
     AgentClient, AgentError, AppendBothError, AppendCountError, Cluster, JournalClient, Keyed,
-    Reads, TransactError, append_both, append_count, transact,
+    Reads, TransactError, append_both, append_count, append_each, transact,
 };
 use cmsl_runtime::random::Random;
 use history::{Lists, Transaction};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+
+use std::time::Duration;
+use tokio::task::JoinHandle;
 
 const KEYS: u64 = 6;
 
@@ -21,10 +24,30 @@ struct Workload {
     journals: Keyed<JournalClient>,
     agent: AgentClient,
     clock: Arc<AtomicU64>,
+    waiting: Arc<Mutex<Vec<JoinHandle<Transaction>>>>,
 }
 
 impl Workload {
-    /// Runs a random transaction: an atomic function, the same in a method, or an ordinary call.
+    fn tick(&self) -> u64 {
+        self.clock.fetch_add(1, Ordering::SeqCst)
+    }
+
+    /// Starts a read that waits until a list is longer than `length`.
+    fn wait(&self, number: i64, key: &str, length: usize) {
+        let (workload, key, began) = (self.clone(), key.to_owned(), self.tick());
+        self.waiting.lock().unwrap().push(tokio::spawn(async move {
+            let seen = workload.journals.key(&key).longer_than(length as i32).await;
+            Transaction {
+                number,
+                period: (began, workload.tick()),
+                reads: Vec::from_iter(seen.map(|it| (key, it))),
+                writes: Vec::new(),
+                has_committed: Some(true),
+            }
+        }));
+    }
+
+    /// Runs a random transaction: an atomic function, the same in a method, an ordinary call, or a timer.
     async fn run(&self, number: i64, random: &mut Random) -> Transaction {
         let mut keys = |most| {
             let count = random.below(most);
@@ -34,9 +57,9 @@ impl Workload {
             keys
         };
         let (mut reads, mut writes) = (keys(3), keys(4));
-        let (kind, fails) = (random.below(6), random.below(6) == 0 && !writes.is_empty());
+        let (kind, fails) = (random.below(8), random.below(5) == 0 && !writes.is_empty());
         let (all, id) = (&self.journals, number.to_le_bytes());
-        let began = self.clock.fetch_add(1, Ordering::SeqCst);
+        let (began, mut ended) = (self.tick(), None);
         let (has_committed, seen) = match (kind, &writes[..], &reads[..]) {
             (0, [key, ..], _) => {
                 let appended = all.key(key).append(number).await;
@@ -45,14 +68,23 @@ impl Workload {
             }
             (1, _, [key, ..]) => {
                 let seen = all.key(key).numbers().await;
+                if let Ok(seen) = &seen {
+                    self.wait(-number, key, seen.len());
+                }
                 (reads, writes) = (vec![key.clone()], Vec::new());
                 (Some(true), Vec::from_iter(seen))
             }
             (2, ..) => match self.agent.run(all, &reads, &writes, number, fails).await {
                 Ok(seen) => (Some(true), seen),
-                Err(AgentError::Refused(_)) => (Some(false), Vec::new()),
+                Err(AgentError::Refused(it)) => (Some(false), it.seen),
                 Err(_) => (None, Vec::new()),
             },
+            (3, [key, ..], _) => {
+                let delay = random.below(50) as f64 / 1000.0;
+                let set = all.key(key).append_later(number, delay).await;
+                (reads, writes, ended) = (Vec::new(), vec![key.clone()], Some(u64::MAX));
+                (set.ok().map(|()| true), Vec::new())
+            }
             _ => {
                 let call =
                     || transact(&self.cluster, all, &reads, &writes, number, fails).request_id(id);
@@ -68,9 +100,7 @@ impl Workload {
                             );
                             break (Some(true), seen);
                         }
-                        Err(TransactError::Refused(it)) if it.number == number => {
-                            break (Some(false), Vec::new());
-                        }
+                        Err(TransactError::Refused(it)) => break (Some(false), it.seen),
                         Err(TransactError::ServerFailed(_) | TransactError::OutcomeUnknown(_)) => {}
                         Err(TransactError::Other(it)) if it.class == "timeout_expired" => {}
                         Err(other) => panic!("{other:?}"),
@@ -80,7 +110,7 @@ impl Workload {
         };
         Transaction {
             number,
-            period: (began, self.clock.fetch_add(1, Ordering::SeqCst)),
+            period: (began, ended.unwrap_or_else(|| self.tick())),
             reads: reads.into_iter().zip(seen).collect(),
             writes,
             has_committed,
@@ -88,11 +118,15 @@ impl Workload {
     }
 }
 
-async fn check_seed(seed: u64) {
-    let cluster = testing::cluster(3 + (seed % 2) as u16)
-        .seed(seed)
-        .random_faults()
-        .await;
+/// Returns the time that the transactions took, with their pauses.
+async fn check_seed(seed: u64, has_faults: bool) -> Duration {
+    let cluster = testing::cluster(3 + (seed % 2) as u16).seed(seed);
+    let cluster = if has_faults {
+        cluster.random_faults()
+    } else {
+        cluster
+    }
+    .await;
     let journals = JournalClient::find_or_create(&cluster, "journals").tolerance(1);
     let agent = AgentClient::find_or_create(&cluster, "agent").tolerance(1);
     let workload = Workload {
@@ -100,7 +134,9 @@ async fn check_seed(seed: u64) {
         agent: agent.await.unwrap(),
         cluster: Cluster::clone(&cluster),
         clock: Arc::default(),
+        waiting: Arc::default(),
     };
+    let began = cluster.now();
     let tasks = [0, 1, 2, 3, 4].map(|task| {
         let workload = workload.clone();
         tokio::spawn(async move {
@@ -123,9 +159,37 @@ async fn check_seed(seed: u64) {
     for task in tasks {
         history.extend(task.await.unwrap());
     }
+    let took = cluster.now().duration_since(began).unwrap();
     cluster.advance(15 * SECOND).await;
-    // These reads would wait for ever if a lock remained.
-    for key in (0..KEYS).map(|it| it.to_string()) {
+    // A last block must wake every call that still waits.
+    let (keys, began) = (
+        Vec::from_iter((0..KEYS).map(|it| it.to_string())),
+        workload.tick(),
+    );
+    let last = || transact(&cluster, &workload.journals, &[], &keys, 0, false).request_id("last");
+    let mut attempts = 0..10;
+    while let Err(why) = last().timeout(60 * SECOND).await {
+        assert!(attempts.next().is_some(), "a key stays locked: {why:?}");
+    }
+    history.push(Transaction {
+        period: (began, workload.tick()),
+        writes: keys.clone(),
+        has_committed: Some(true),
+        ..Transaction::default()
+    });
+    let waiting = std::mem::take(&mut *workload.waiting.lock().unwrap());
+    for call in waiting {
+        let mut seconds = 0..120;
+        while !call.is_finished() {
+            assert!(
+                seconds.next().is_some(),
+                "a call waits although its condition holds"
+            );
+            cluster.advance(SECOND).await;
+        }
+        history.push(call.await.unwrap());
+    }
+    for key in keys {
         let numbers = workload.journals.key(&key).numbers().timeout(60 * SECOND);
         lists.insert(key, numbers.await.unwrap());
     }
@@ -133,13 +197,24 @@ async fn check_seed(seed: u64) {
     let commits = history.iter().filter(|it| it.has_committed == Some(true));
     assert!(commits.count() > history.len() / 2);
     cluster.finish();
+    took
 }
 
 #[tokio::test]
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 async fn histories_are_strictly_serializable() {
     for seed in 1..=6 {
-        check_seed(seed).await;
+        check_seed(seed, true).await;
+    }
+}
+
+/// A deadlock or a lost vote would end only with the home's timeout of two simulated seconds.
+#[tokio::test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+async fn no_block_times_out_without_faults() {
+    for seed in 1..=3 {
+        let took = check_seed(seed, false).await;
+        assert!(took < 5 * SECOND / 2 + 2 * SECOND, "{took:?}");
     }
 }
 
@@ -149,7 +224,7 @@ async fn histories_of_many_seeds_are_strictly_serializable() {
     let number = |name, default| std::env::var(name).map_or(default, |it| it.parse().unwrap());
     let first = number("CMSL_FIRST_SEED", 0) + 7;
     for seed in first..first + number("CMSL_SEEDS", 60) {
-        check_seed(seed).await;
+        check_seed(seed, true).await;
     }
 }
 
@@ -309,4 +384,72 @@ async fn first_block_of_a_home_ends_while_the_directory_is_unavailable() {
     assert!(block.await.unwrap().is_err());
     cluster.restart("host3");
     assert_eq!(append_both(&cluster, &other, &one, 3).await, Ok(2));
+}
+
+/// Leaves a lock on `locked`, whose home is on host1 and is down.
+async fn lock(cluster: &TestCluster, locked: &JournalClient) {
+    let create = |host| JournalClient::create(cluster).hosts([host]);
+    let (home, silent) = (
+        create("host1").await.unwrap(),
+        create("host3").await.unwrap(),
+    );
+    let others = [locked.clone(), silent];
+    append_each(cluster, &home, &others, 1).await.unwrap();
+    cluster.kill("host3");
+    tokio::spawn(append_each(cluster, &home, &others, 2));
+    cluster.advance(SECOND).await;
+    cluster.kill("host1");
+}
+
+#[tokio::test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+async fn locked_key_leaves_sessions_for_the_other_keys() {
+    // Changes of a method that has never replied have a lower limit.
+    for has_replied in [false, true] {
+        let cluster = testing::cluster(5).await;
+        let all = JournalClient::create(&cluster).hosts(["host2"]);
+        let all = all.partitions(1).await.unwrap();
+        if has_replied {
+            all.key("first").append(0).await.unwrap();
+        }
+        let locked = all.key("locked");
+        lock(&cluster, &locked).await;
+        let waiting = Vec::from_iter((0..300).map(|_| tokio::spawn(locked.append(3))));
+        cluster.advance(SECOND).await;
+        assert_eq!(all.key("free").append(4).timeout(SECOND).await, Ok(1));
+        assert!(waiting.iter().all(|it| !it.is_finished()));
+        cluster.restart("host1");
+        for call in waiting {
+            call.await.unwrap().unwrap();
+        }
+        assert_eq!(locked.numbers().await.unwrap().len(), 301);
+    }
+}
+
+#[tokio::test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+async fn caller_reads_its_block_at_any_replica_after_a_repetition() {
+    for microseconds in (1..20).map(|it| it * 250) {
+        let cluster = testing::cluster(3).await;
+        let one = JournalClient::create(&cluster).tolerance(1).await.unwrap();
+        let other = JournalClient::create(&cluster)
+            .tolerance(1)
+            .reads(Reads::Any);
+        let other = other.await.unwrap();
+        append_both(&cluster, &one, &other, 1).await.unwrap();
+        for (number, host) in (2..).zip(cluster.hosts()) {
+            // The replica on this host still answers reads, and misses the block.
+            for peer in cluster.hosts().iter().filter(|it| **it != host) {
+                cluster.cut_between(&host, peer);
+            }
+            cluster.advance(2 * SECOND).await;
+            let call = || append_both(&cluster, &one, &other, number).request_id(&host);
+            let _ = call().timeout(SECOND / 1_000_000 * microseconds).await;
+            cluster.advance(SECOND / 10).await;
+            call().await.unwrap();
+            assert_eq!(other.numbers().await.unwrap().last(), Some(&number));
+            cluster.heal();
+            cluster.advance(2 * SECOND).await;
+        }
+    }
 }

@@ -44,6 +44,11 @@ fn function_takes_effect_once_or_not_at_all() {
     assert_eq!(call(2, 8).key("two").send().json(), refusal);
     assert_eq!(call(2, 8).key("four").send().result(), "11");
     assert_eq!(balances(), ["0", "11"]);
+    let back = json!({"from": {"name": "main"}, "to": {"name": "all", "key": "ann"}});
+    assert_eq!(
+        zoo.post("farm::transfer", back).key("five").send().result(),
+        "1"
+    );
     assert_eq!(zoo.get("farm::transfer").send().status, 405);
     let document = zoo.get("openapi.json").send().result();
     assert!(document["paths"]["/farm::transfer"]["post"]["requestBody"].is_object());
@@ -75,4 +80,20 @@ fn token_must_name_the_function() {
         }
     }
     assert_eq!(call.without("Authorization").send().status, 401);
+}
+
+#[test]
+fn repetition_gets_its_result_after_the_deletion_of_an_argument() {
+    let zoo = Zoo::with([ZOO; 3], "wallets");
+    let deposit = zoo.post("farm::wallet/all/ann/deposit", json!({"amount": 10}));
+    assert_eq!(deposit.key("first").repeat().result(), "10");
+    let call = |amount| zoo.post("farm::transfer", transfer("ann", "spare", amount));
+    assert_eq!(call(3).key("one").repeat().result(), "3");
+    zoo.operate("delete spare --yes");
+    until("the host to know of the deletion", || {
+        (zoo.get("farm::wallet/spare/balance").send().status == 404).then_some(())
+    });
+    assert_eq!(call(3).key("one").send().result(), "3");
+    call(4).key("one").send().problem(422, "key_reused");
+    call(3).key("two").send().problem(400, "bad_arguments");
 }

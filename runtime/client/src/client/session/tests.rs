@@ -374,6 +374,14 @@ fn calls_to_server_deleted_by_this_session_fail_immediately() {
     }
 }
 
+#[test]
+fn session_stays_ahead_of_a_server_that_it_has_deleted() {
+    let mut session = session();
+    assert!(!session.is_ahead_of(SERVER));
+    session.deleted(&[SERVER]);
+    assert!(session.is_ahead_of(SERVER));
+}
+
 /// Returns the sequence number of the n-th read.
 fn read(number: u64) -> u64 {
     RequestId::READS + number

@@ -71,11 +71,12 @@ impl Session {
         );
     }
 
-    /// Whether a call to this server has had no reply, not even that it is queued.
-    pub(in crate::client) fn has_open_calls(&self, server: ServerId) -> bool {
+    /// Whether a call to this server has had no reply, not even that it is queued, or this session has deleted
+    /// the server, which its hosts learn only later.
+    pub(in crate::client) fn is_ahead_of(&self, server: ServerId) -> bool {
         let numbers = Numbering::Own;
         let stream = self.common.streams.get(&StreamKey { server, numbers });
-        stream.is_some_and(|it| !it.is_idle())
+        stream.is_some_and(|it| !it.is_idle()) || self.common.deleted.contains(&server)
     }
 
     /// Whether a call is waiting or may start to. The session must then stay in touch with the server.

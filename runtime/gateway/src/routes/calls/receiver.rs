@@ -13,7 +13,7 @@ pub(super) struct Receiver<'a> {
     pub id: ServerId,
     pub protocol: Replication,
     pub reads: Reads,
-    key: Option<&'a str>,
+    pub key: Option<&'a str>,
 }
 
 impl<'a> Receiver<'a> {

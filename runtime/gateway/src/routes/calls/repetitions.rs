@@ -47,7 +47,7 @@ impl Inquiry<'_> {
             request_id: Some(self.request_id),
             timeout: CALL_TIMEOUT,
             wait: Duration::from_secs(WAIT_SECONDS),
-            permit: Box::new(gateway.capacity.call(self.server).await?),
+            permit: Box::new(gateway.capacity.call(self.server, None).await?),
         };
         Ok(gateway.upstream.call(call).await?)
     }
@@ -107,7 +107,7 @@ pub(super) fn check_new_result(gateway: &Gateway, past: Past) -> Result<(), Prob
 }
 
 /// During an upgrade, a host with the other version may be about to send the same call.
-fn unless_upgrading(gateway: &Gateway, problem: Problem) -> Problem {
+pub fn unless_upgrading(gateway: &Gateway, problem: Problem) -> Problem {
     match gateway.upstream.host.has_other_program() {
         true => problem
             .for_now("other hosts run another version of the program, and may accept this request"),

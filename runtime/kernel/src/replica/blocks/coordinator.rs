@@ -6,9 +6,10 @@
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{HostId, ServerId};
 use cmsl_base::sorted::SortedMap;
-use cmsl_client::call::atomic::{Message, Prepare, Step, StepResult};
+use cmsl_client::call::atomic::{Floor, Message, Prepare, Step, StepResult};
 use cmsl_client::call::queued::Standing;
 use cmsl_object::{Agenda, Progress};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// Time after which an undecided block is aborted.
@@ -20,6 +21,8 @@ const REPEATED_MAX: usize = 256;
 /// Time for which acknowledged records are gathered for one `Forget`.
 const FORGET_DELAY: Duration = Duration::from_millis(20);
 const FORGOTTEN_MAX: usize = 4096;
+/// Maximum number of commits in a floor. Further ones keep the floor from rising.
+const COMMITTED_MAX: usize = 1024;
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Output {
@@ -61,11 +64,21 @@ struct Participant {
     open: SortedMap<u64, Option<(bool, Time)>>,
     /// The last decision that was repeated. Once that is acknowledged, the next ones follow at once.
     repeated_until: u64,
+    /// The commits that it has acknowledged before another participant.
+    committed: BTreeSet<u64>,
 }
 
 impl Participant {
-    fn floor(&self) -> u64 {
-        self.open.keys().next().copied().unwrap_or(0)
+    fn floor(&mut self, unacknowledged: &SortedMap<u64, usize>) -> Floor {
+        self.committed.retain(|it| unacknowledged.contains_key(it));
+        let open = self.open.keys().next().copied().unwrap_or(0);
+        let number = self
+            .committed
+            .iter()
+            .nth(COMMITTED_MAX)
+            .map_or(open, |it| open.min(*it));
+        let committed = self.committed.range(..number).copied().collect();
+        Floor { number, committed }
     }
 }
 
@@ -110,12 +123,10 @@ impl Coordinator {
                     for &server in participants {
                         let participant = self.participants.entry(server).or_default();
                         participant.open.insert(number, Some((*commits, now)));
-                        let (block, floor, commits) =
-                            ((home, number), participant.floor(), *commits);
                         let step = Step::Finish {
-                            block,
-                            floor,
-                            commits,
+                            block: (home, number),
+                            floor: participant.floor(&self.unacknowledged),
+                            commits: *commits,
                         };
                         self.outputs
                             .push(Output::Ask(server, participant.leader, step));
@@ -144,9 +155,10 @@ impl Coordinator {
         let parts = begin.participants.iter();
         for part in parts.filter(|it| block.missing.contains(&it.server)) {
             let participant = self.participants.entry(part.server).or_default();
+            let others = begin.participants.iter().map(|it| it.server);
             let step = Step::Prepare(Prepare {
                 block: (home, number),
-                floor: participant.floor(),
+                others: others.filter(|it| *it != part.server).collect(),
                 age: begin.age,
                 discards: begin.discards,
                 part: part.clone(),
@@ -178,8 +190,11 @@ impl Coordinator {
             Message::Vote {
                 result, reads_any, ..
             } => self.count_vote(number, server, result, reads_any),
-            _ if participant.open.get(&number).is_some_and(Option::is_some) => {
+            _ if let Some(&Some((commits, _))) = participant.open.get(&number) => {
                 participant.open.remove(&number);
+                if commits && self.unacknowledged.get(&number) > Some(&1) {
+                    participant.committed.insert(number);
+                }
                 if participant.repeated_until == number {
                     self.repeat_decisions(home, server, now);
                 }
@@ -209,7 +224,10 @@ impl Coordinator {
                 });
             }
             StepResult::No(outcome) => block.step = Some(Step::Abort { number, outcome }),
-            StepResult::Done | StepResult::Wait(_) | StepResult::Count(_) => {}
+            StepResult::Done
+            | StepResult::Wait(_)
+            | StepResult::Overdue(_)
+            | StepResult::Known(_) => {}
         }
         self.outputs.extend(block.step.clone().map(Output::Submit));
     }
@@ -268,13 +286,12 @@ impl Coordinator {
         let Some(participant) = self.participants.get_mut(&server) else {
             return;
         };
-        let floor = participant.floor();
+        let floor = participant.floor(&self.unacknowledged);
         for (&number, decision) in participant.open.iter().take(REPEATED_MAX) {
             if let Some((commits, _)) = decision.filter(|(_, at)| now.since(*at) >= REPEAT) {
-                let block = (home, number);
                 let step = Step::Finish {
-                    block,
-                    floor,
+                    block: (home, number),
+                    floor: floor.clone(),
                     commits,
                 };
                 self.outputs.push(Output::Ask(server, None, step));
@@ -290,5 +307,42 @@ fn participants_of(progress: &Progress) -> Vec<ServerId> {
             begin.participants.iter().map(|it| it.server).collect()
         }
         Progress::Decided { participants, .. } => participants.clone(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn floor_keeps_the_commits_that_another_participant_lacks() {
+        let (home, fast, slow) = (ServerId(1), ServerId(2), ServerId(3));
+        let mut coordinator = Coordinator::default();
+        for (number, commits) in [(10, true), (11, false), (12, true)] {
+            coordinator.unacknowledged.insert(number, 2);
+            for server in [fast, slow] {
+                let participant = coordinator.participants.entry(server).or_default();
+                participant
+                    .open
+                    .insert(number, Some((commits, Time::NEVER)));
+            }
+        }
+        let mut acknowledge = |participant, number| {
+            coordinator.hear(
+                home,
+                Message::Finished {
+                    participant,
+                    number,
+                },
+                None,
+                Time::NEVER,
+            );
+            let fast = coordinator.participants.get_mut(&fast).unwrap();
+            let Floor { number, committed } = fast.floor(&coordinator.unacknowledged);
+            (number, committed)
+        };
+        assert_eq!(acknowledge(fast, 10), (11, vec![10]));
+        assert_eq!(acknowledge(fast, 11), (12, vec![10]));
+        assert_eq!(acknowledge(slow, 10), (12, vec![]));
     }
 }
