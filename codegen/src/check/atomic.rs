@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use cmsl_parser::{Diagnostic, Span};
 
 use super::{effects, reach};
-use crate::checker::{Call, Checker, Receiver, Write};
+use crate::checker::{Call, Checker, Facts, Receiver, Write};
 use crate::codes::servers;
 use crate::ir::{CallTarget, ClassId, ClassKind, FunctionId, MethodId, Program, StmtKind, Type};
 use actions::{Action, Side};
@@ -119,32 +119,31 @@ fn use_of_servers(
     let mut open = Vec::from_iter(entries);
     let mut seen = BTreeSet::from_iter(open.iter().copied());
     while let Some(target) = open.pop() {
-        let effects = program.effects_of(target);
-        if !effects.calls_servers && !effects.manages_servers {
-            continue;
-        }
-        let facts = effects::facts_of(checker, target);
-        let remote = facts
-            .calls
-            .iter()
-            .filter(|it| is_remote(it))
-            .map(|it| it.span);
+        let facts = all_facts(checker, target);
+        let calls = facts.iter().flat_map(|it| &it.calls);
+        let remote = calls.clone().filter(|it| is_remote(it)).map(|it| it.span);
         let actions = actions::in_body(program, target).into_iter();
-        let actions = actions
-            .filter(|(action, _)| action.uses_servers())
-            .map(|it| it.1);
-        if let Some(span) = remote
-            .chain(actions)
-            .chain(facts.blobs.iter().copied())
-            .next()
-        {
+        let actions = actions.filter(|it| it.0.uses_servers()).map(|it| it.1);
+        let blobs = facts.iter().flat_map(|it| &it.blobs).copied();
+        if let Some(span) = remote.chain(actions).chain(blobs).next() {
             return Some(span);
         }
-        for call in &facts.calls {
+        for call in calls {
             open.extend(targets(call, overriders).filter(|it| seen.insert(*it)));
         }
     }
     None
+}
+
+/// Returns the facts of a body, and of the initial values and invariants that are evaluated with it.
+fn all_facts<'c>(checker: &'c Checker<'_>, target: CallTarget) -> Vec<&'c Facts> {
+    let parts = actions::parts_of(&checker.program, target).into_iter();
+    let parts = parts.filter_map(|it| checker.class_facts.get(&it));
+    Vec::from_iter(
+        [effects::facts_of(checker, target)]
+            .into_iter()
+            .chain(parts),
+    )
 }
 
 fn is_remote(call: &Call) -> bool {
@@ -224,9 +223,16 @@ impl<'w, 'a> Walk<'w, 'a> {
                 self.report(Action::Atomic, via, side, None, found);
                 continue;
             }
-            actions.extend(facts.blobs.iter().map(|span| (Action::Blob, *span)));
+            let all = all_facts(self.checker, target);
+            actions.extend(
+                all.iter()
+                    .flat_map(|it| &it.blobs)
+                    .map(|span| (Action::Blob, *span)),
+            );
             self.report_actions(actions, side, via, found);
-            self.check_code(&facts.writes, &facts.calls, owns_this, side, via, found);
+            for facts in all {
+                self.check_code(&facts.writes, &facts.calls, owns_this, side, via, found);
+            }
         }
     }
 

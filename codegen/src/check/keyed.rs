@@ -84,7 +84,7 @@ fn of_class(program: &Program, id: ClassId) -> Option<Obstacle> {
 }
 
 const CYCLE_HELP: &str = "a method holds up all keys of its partition while it calls a server: let the caller \
-                          make both calls";
+                          make both calls, in an `atomic` block if they belong together";
 const WAIT_HELP: &str = "a method holds up all keys of its partition while it waits: let the caller make \
                          this call";
 

@@ -2,8 +2,10 @@
 
 use cmsl_parser::Span;
 
+use crate::checker::ClassPart;
 use crate::ir::{
-    Block, Builtin, CallTarget, ClassKind, Expr, ExprKind, Program, Stmt, StmtKind, Template,
+    Block, Builtin, CallTarget, ClassId, ClassKind, Expr, ExprKind, Program, Stmt, StmtKind,
+    Template,
 };
 
 /// The place where code runs on behalf of a block.
@@ -92,7 +94,26 @@ impl Action {
     }
 }
 
-/// Returns the actions of a body and of its contract.
+/// Returns the initial values and the invariants that may be evaluated with a body.
+pub(super) fn parts_of(program: &Program, target: CallTarget) -> Vec<(ClassId, ClassPart)> {
+    match target {
+        CallTarget::Constructor(id) => {
+            let class = program.constructor(id).class;
+            vec![
+                (class, ClassPart::InitialValues),
+                (class, ClassPart::Invariants),
+            ]
+        }
+        CallTarget::Method(id) if program.method(id).checks_invariants => {
+            let class = program.method(id).class;
+            let related = program.ancestry(class).chain(program.family(class));
+            related.map(|it| (it, ClassPart::Invariants)).collect()
+        }
+        CallTarget::Method(_) | CallTarget::Function(_) => Vec::new(),
+    }
+}
+
+/// Returns the actions of a body, and of the expressions that are evaluated with it.
 pub(super) fn in_body(program: &Program, target: CallTarget) -> Vec<(Action, Span)> {
     let mut found = in_block(program, &program.body_of(target).block);
     let conditions = match target {
@@ -104,6 +125,28 @@ pub(super) fn in_body(program: &Program, target: CallTarget) -> Vec<(Action, Spa
     };
     for condition in conditions.into_iter().flatten() {
         in_expr(program, &condition.expr, &mut found);
+    }
+    let mut others: Vec<&Expr> = Vec::new();
+    if let CallTarget::Constructor(id) = target {
+        others.extend(
+            program
+                .constructor(id)
+                .base_call
+                .iter()
+                .flat_map(|it| &it.1),
+        );
+    }
+    for (class, part) in parts_of(program, target) {
+        let class = program.class(class);
+        match part {
+            ClassPart::Invariants => others.extend(class.invariants.iter().map(|it| &it.expr)),
+            ClassPart::InitialValues => {
+                others.extend(class.fields.iter().flat_map(|it| &program.field(*it).init))
+            }
+        }
+    }
+    for expr in others {
+        in_expr(program, expr, &mut found);
     }
     found
 }
