@@ -7,7 +7,7 @@ use crate::network::Network;
 use cmsl_harness::{Process, Signal, free_addresses, until, until_within};
 use cmsl_runtime::identity::ServerId;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::sync::LazyLock;
 use std::time::Duration;
 
@@ -100,20 +100,9 @@ impl Bank {
         });
     }
 
-    /// Starts a cluster of one host from a backup. Also returns the warnings of the restore.
     fn restored(program: &Path, file: &Path) -> (Self, String) {
-        let mut new = Self(CompiledCluster::prepare(1), None);
-        let words = format!(
-            "restore {} --name a --listen {}",
-            file.display(),
-            new.0.addresses[0]
-        );
-        let warnings = new.0.operate(program, &words).expect_status(0).stderr;
-        let mut run = Command::new(program);
-        run.args(["kernel", "run", "--data"]).arg(new.0.data(0));
-        new.0.spawn(0, &mut run);
-        new.0.wait_until_listening(0);
-        (new, warnings)
+        let (hosts, warnings) = CompiledCluster::restored(program, file);
+        (Self(hosts, None), warnings)
     }
 
     /// Returns the sum of the balances, and the number of transfers.

@@ -63,6 +63,22 @@ impl CompiledCluster {
         Self(Hosts::at(addresses))
     }
 
+    /// Starts a cluster of one host from a backup. Also returns the warnings of the restore.
+    pub fn restored(program: &Path, file: &Path) -> (Self, String) {
+        let mut new = Self::prepare(1);
+        let words = format!(
+            "restore {} --name a --listen {}",
+            file.display(),
+            new.addresses[0]
+        );
+        let warnings = new.operate(program, &words).expect_status(0).stderr;
+        let mut run = Command::new(program);
+        run.args(["kernel", "run", "--data"]).arg(new.data(0));
+        new.spawn(0, &mut run);
+        new.wait_until_listening(0);
+        (new, warnings)
+    }
+
     /// Four hosts of a Byzantine cluster.
     pub fn byzantine(program: &Path) -> Self {
         Self(Hosts::byzantine(program, &[]))

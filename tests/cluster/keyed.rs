@@ -121,21 +121,41 @@ fn keys_timers_and_waiting_calls_survive_restarts_and_a_restore() {
     assert_eq!(shop.says("audit"), "2003 2002");
     shop.await_status("4 partitions, 2003 keys");
 
-    let file = shop.0.data(0).with_extension("backup");
-    let file = file.display();
+    let path = shop.0.data(0).with_extension("backup");
+    let file = path.display();
     for selection in ["", " --servers carts,shop"] {
         shop.kernel(&format!("backup {file} --consistent{selection}"));
-        let mut new = Shop(CompiledCluster::prepare(1));
-        let address = new.0.addresses[0];
-        new.kernel(&format!("restore {file} --name a --listen {address}"));
-        let mut run = Command::new(&*FIRST);
-        run.args(["kernel", "run", "--data"]).arg(new.0.data(0));
-        new.0.spawn(0, &mut run);
-        new.0.wait_until_listening(0);
+        let new = Shop(CompiledCluster::restored(&FIRST, &path).0);
         assert_eq!(new.says("audit"), "2003 2002");
         assert_eq!(new.says("order user7"), "3");
         new.await_status("timers: 1");
     }
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn backup_can_leave_out_one_partition_and_says_so() {
+    let shop = Shop::open(&FIRST, 4);
+    shop.says("fill 100");
+    shop.await_status("100 keys");
+    let status = shop.0.status();
+    let (lost, file) = (
+        partitions(&status)[0],
+        shop.0.data(0).with_extension("backup"),
+    );
+    let words = format!("backup {} --except {}", file.display(), lost.about.server.0);
+    let taken = shop.0.operate(&FIRST, &words).expect_status(0);
+    let (new, restored) = CompiledCluster::restored(&FIRST, &file);
+    for warnings in [taken.stderr, restored] {
+        assert!(warnings.contains("lacks 1 of the partitions"), "{warnings}");
+    }
+    let keys = 100 - status.key_count(lost).unwrap();
+    let new = Shop(new);
+    new.await_status("1 of 4 partitions missing for good");
+    new.await_status(&format!("3 partitions, {keys} keys"));
+    // The server is found by its name, although the missing partition is the first.
+    new.says("later bo 100000");
+    new.await_status("timers: 1");
 }
 
 #[test]

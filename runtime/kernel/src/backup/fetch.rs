@@ -111,6 +111,10 @@ pub(super) fn download<S: Sink>(
         sink.put(ServerId::DIRECTORY, &directory)?;
         break (sink, options.accept(Manifest::separate(&why))?);
     };
+    let missing = super::selection::missing_partitions(hosts.selected.iter().map(|it| &**it));
+    print_remarks(&Vec::from_iter(
+        missing.iter().map(|it| format!("warning: {it}")),
+    ));
     let mut servers = 0;
     for entry in hosts.selected.clone() {
         servers += usize::from(match entry.layout() {

@@ -7,6 +7,7 @@
 
 use super::file::VerifiedBackup;
 use super::manifest::Manifest;
+use super::selection::missing_partitions;
 use super::series::listing;
 use super::{Failed, OldTokens, Source, blobs, byzantine, counted, print_remarks};
 use crate::directory::{Catalogue, Entry};
@@ -252,6 +253,8 @@ impl<'a> Restoration<'a> {
 
     pub(super) fn remarks(&self) -> Vec<String> {
         let mut remarks = self.manifest.remarks_for(self.program, &self.catalogue);
+        let missing = missing_partitions(self.catalogue.entries().map(|it| &**it));
+        remarks.extend(missing.iter().map(|it| format!("warning: {it}")));
         remarks.extend(self.orphans.warnings());
         remarks
     }

@@ -3,7 +3,7 @@
 use super::Failed;
 use crate::directory::{Catalogue, Entry};
 use cmsl_base::identity::ServerId;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// Each word selects durable servers by name or, failing that, by class or number. The default is all of them.
@@ -19,10 +19,10 @@ pub struct Selection {
 impl Selection {
     pub(super) fn among(&self, catalogue: &Catalogue) -> Result<Vec<Arc<Entry>>, Failed> {
         let mut all = Vec::from_iter(catalogue.entries().filter(|it| it.durable).cloned());
-        let (only, except) = (matching(&all, &self.only)?, matching(&all, &self.except)?);
-        // A keyed server is included whole or not at all.
-        let [only, except] =
-            [only, except].map(|it| BTreeSet::from_iter(catalogue.with_all_partitions(&it)));
+        let (only, except) = (
+            matching(catalogue, &all, &self.only)?,
+            matching(catalogue, &all, &self.except)?,
+        );
         all.retain(|it| (only.is_empty() || only.contains(&it.id)) && !except.contains(&it.id));
         if all.is_empty() && !except.is_empty() {
             return Err(Failed::new("--except leaves no server"));
@@ -31,10 +31,17 @@ impl Selection {
     }
 }
 
-fn matching(all: &[Arc<Entry>], words: &[String]) -> Result<Vec<ServerId>, Failed> {
-    let mut servers = Vec::new();
+/// A name selects all partitions of a keyed server, and a number only one.
+fn matching(
+    catalogue: &Catalogue,
+    all: &[Arc<Entry>],
+    words: &[String],
+) -> Result<BTreeSet<ServerId>, Failed> {
+    let mut servers = BTreeSet::new();
     for word in words {
         let mut found = Vec::from_iter(all.iter().filter(|it| it.name.as_ref() == Some(word)));
+        servers
+            .extend(catalogue.with_all_partitions(&Vec::from_iter(found.iter().map(|it| it.id))));
         if found.is_empty() {
             found.extend(
                 all.iter()
@@ -49,6 +56,25 @@ fn matching(all: &[Arc<Entry>], words: &[String]) -> Result<Vec<ServerId>, Faile
         servers.extend(found.iter().map(|it| it.id));
     }
     Ok(servers)
+}
+
+/// Describes each keyed server of which `entries` have only some partitions.
+pub(super) fn missing_partitions<'a>(entries: impl Iterator<Item = &'a Entry>) -> Vec<String> {
+    let mut present = BTreeMap::new();
+    for (entry, partitions) in entries.filter_map(|it| Some((it, it.partitions()?))) {
+        present
+            .entry(partitions.first())
+            .or_insert((entry, partitions.count()))
+            .1 -= 1;
+    }
+    let incomplete = present.into_values().filter(|(_, missing)| *missing > 0);
+    Vec::from_iter(incomplete.map(|(entry, missing)| {
+        format!(
+            "the backup lacks {missing} of the partitions of {}. After a restore, calls to their keys \
+             fail, and the other keys can be read and changed",
+            title(entry)
+        )
+    }))
 }
 
 /// Names a server in a message.

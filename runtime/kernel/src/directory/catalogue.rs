@@ -242,7 +242,9 @@ impl Catalogue {
         let mut inverse = Change::default();
         for id in &change.end {
             if let Some(entry) = self.entries.remove(id) {
-                if let Some(name) = entry.listed_name() {
+                if let Some(name) = &entry.name
+                    && self.named(&entry.class, name) == Some(*id)
+                {
                     self.names.remove(&(entry.class.clone(), name.clone()));
                 }
                 self.index.remove(&entry);
@@ -251,7 +253,11 @@ impl Catalogue {
         }
         for entry in &change.begin {
             self.next = self.next.max(entry.id.0 + 1);
-            if let Some(name) = entry.listed_name() {
+            // A name leads to the lowest partition that exists, because a backup may have lacked the first.
+            let is_lower = |id: ServerId| (entry.group()..entry.id).contains(&id);
+            if let Some(name) = &entry.name
+                && !self.named(&entry.class, name).is_some_and(is_lower)
+            {
                 self.names
                     .insert((entry.class.clone(), name.clone()), entry.id);
             }
@@ -297,25 +303,26 @@ impl Catalogue {
 
     /// Asserts that the names and the index follow from the entries. Only for tests and simulations.
     pub(crate) fn assert_invariants(&self) {
-        let (mut index, mut named) = (Index::default(), 0);
+        let (mut index, mut named) = (Index::default(), std::collections::BTreeSet::new());
         for (id, entry) in &self.entries {
             assert!(
                 *id == entry.id && id.0 < self.next,
                 "{id} has been allocated"
             );
-            if let Some(name) = entry.listed_name() {
+            if let Some(name) = &entry.name
+                && named.insert(entry.group())
+            {
                 assert_eq!(
                     self.named(&entry.class, name),
                     Some(*id),
                     "names are unique"
                 );
-                named += 1;
             }
             index.add(entry);
         }
         assert_eq!(
             self.names.len(),
-            named,
+            named.len(),
             "only servers that exist have names"
         );
         for (id, moves) in &self.moves {
@@ -466,10 +473,8 @@ impl Wire for Catalogue {
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
         let next = from.u64()?;
         let begin: Vec<Arc<Entry>> = from.value()?;
-        let named = begin
-            .iter()
-            .filter(|entry| entry.listed_name().is_some())
-            .count();
+        let named = begin.iter().filter(|entry| entry.name.is_some());
+        let named = std::collections::BTreeSet::from_iter(named.map(|it| it.group())).len();
         let count = begin.len();
         let mut catalogue = Self::default();
         catalogue.apply(&Change {

@@ -61,20 +61,21 @@ impl Directory {
                 Some(Coordination::Active | Coordination::Draining)
             ) && Some(entry.id) != drained
         };
-        let group = |entry: &Entry| entry.partitions().map_or(entry.id, |it| it.first());
         let homes = entries.clone().filter(|it| has_blocks(it));
-        let kept = std::collections::BTreeSet::from_iter(homes.map(|it| group(it)));
-        let begin = entries.filter(|it| kept.contains(&group(it))).map(|entry| {
-            Arc::new(Entry {
-                name: None,
-                owner: None,
-                coordination: Some(match has_blocks(entry) {
-                    true => Coordination::Draining,
-                    false => Coordination::Drained,
-                }),
-                ..Entry::clone(entry)
-            })
-        });
+        let kept = std::collections::BTreeSet::from_iter(homes.map(|it| it.group()));
+        let begin = entries
+            .filter(|it| kept.contains(&it.group()))
+            .map(|entry| {
+                Arc::new(Entry {
+                    name: None,
+                    owner: None,
+                    coordination: Some(match has_blocks(entry) {
+                        true => Coordination::Draining,
+                        false => Coordination::Drained,
+                    }),
+                    ..Entry::clone(entry)
+                })
+            });
         Change {
             begin: begin.collect(),
             end,

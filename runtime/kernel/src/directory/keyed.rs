@@ -28,10 +28,9 @@ impl Entry {
         Some(status)
     }
 
-    /// Returns the name by which this entry is found. Of a keyed server, only the first partition has one.
-    pub(super) fn listed_name(&self) -> Option<&String> {
-        let is_first = self.partitions().is_none_or(|it| it.first() == self.id);
-        self.name.as_ref().filter(|_| is_first)
+    /// Returns the id of the first partition of its keyed server, or else its own.
+    pub(super) fn group(&self) -> ServerId {
+        self.partitions().map_or(self.id, |it| it.first())
     }
 }
 

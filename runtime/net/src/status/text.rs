@@ -87,10 +87,11 @@ fn render(status: &ClusterStatus) -> String {
     }
     text.extend(pending_upgrade(status));
     text.push_str("servers\n");
+    let mut rendered = std::collections::BTreeSet::new();
     for view in &status.servers {
         match status.partition(view) {
             None => render_server(status, view, width, &mut text),
-            Some(it) if it.first == view.about.server => {
+            Some(it) if rendered.insert(it.first) => {
                 keyed::render(status, &status.with_all_partitions(view), width, &mut text);
             }
             Some(_) => {}

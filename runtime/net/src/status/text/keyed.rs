@@ -37,10 +37,18 @@ pub(super) fn render(status: &ClusterStatus, all: &[&ServerView], width: usize, 
     let down = all
         .iter()
         .filter(|it| it.availability != Availability::Available);
-    let state = match down.count() {
+    let mut state = match down.count() {
         0 => availability(status, worst),
         count => format!("{count} of the partitions not available"),
     };
+    let created = status.partition(first).map_or(0, |it| it.count as usize);
+    if created > all.len() {
+        let _ = write!(
+            state,
+            ", {} of {created} partitions missing for good",
+            created - all.len()
+        );
+    }
     let counts = Vec::from_iter(all.iter().map(|it| status.key_count(it)));
     let _ = writeln!(
         text,
