@@ -21,7 +21,7 @@ fn main() {
         .blob_mib(20)
         .compile("src/zoo.cmsl");
     println!("cargo::rerun-if-changed=src/later.cmsl");
-    let later = Options::new().expose(&["shelf"]).docs();
+    let later = Options::new().expose(&["shelf", "farm::transfer"]).docs();
     let later = later.module(Path::new("src/later.cmsl"), "zoo", &mut |path| {
         std::fs::read(path)
     });

@@ -63,6 +63,7 @@ pub fn schema(program: &Program) -> Schema {
     Schema {
         classes: classes.collect(),
         enums: enums.collect(),
+        functions: blocks::functions(program),
         is_complete: true,
         has_typed_results: true,
     }
@@ -87,6 +88,7 @@ pub fn misfits(program: &Program, deployed: &Schema) -> Vec<Diagnostic> {
     }
     found.extend(compared.enumerations());
     found.extend(compared.missing_facts());
+    found.extend(blocks::exposed_functions(program, &deployed.functions));
     found.extend(gateway::renamed(program, deployed));
     for error in gateway::untyped_results(program, deployed) {
         // It replaces the warning that the method has changed.

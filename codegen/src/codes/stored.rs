@@ -114,6 +114,13 @@ rules! {
     /// with a program that breaks one of these conditions.
     KEYS_UNFIT = "E0810" Error "a class no longer fits its keyed servers";
 
+    /// The first server argument of an atomic function stores its idempotency keys. An exposed function now has
+    /// another first server parameter, so a repeated HTTP request could run twice. A host that has run the
+    /// previous program asks the former server first, but a host that joins later cannot know of it.
+    ///
+    /// Keep the first server parameter, or give the function another name.
+    HOME_MOVED = "E0811" Error "an exposed atomic function has another first server parameter";
+
     /// A public method or constructor of a server class has been removed, or its parameter types or
     /// return type have changed. Stored data is not affected, but clients built from the previous
     /// version can no longer call it. Keep the old method alongside the new one for as long as such

@@ -78,6 +78,11 @@ impl Gateway {
         (self.history().unwrap_or(&History::default())).of(&self.model, method, is_version_3)
     }
 
+    pub fn former_homes(&self, function: &crate::model::Function) -> Vec<&str> {
+        self.history()
+            .map_or(Vec::new(), |it| it.former_homes(&self.model, function))
+    }
+
     /// Waits until the host knows every token and server that existed when this was called.
     pub async fn catch_up(&self) -> Result<(), Problem> {
         let asked = Instant::now();

@@ -4,9 +4,9 @@
 //! The record is a file in the data folder, with a line for each method that has required an idempotency
 //! key. Under cluster version 3, servers store results without their types, so the line then ends with the
 //! result type. A method has several lines if that type has changed. The first line may say that the record is
-//! incomplete.
+//! incomplete. An atomic function has a line for each parameter that has been its home.
 
-use crate::model::{Method, Model, Type, without_enum_values};
+use crate::model::{Function, Method, Model, Type, without_enum_values};
 use cmsl_runtime::call::is_read_only;
 use cmsl_runtime::kernel::gateway::{ExposedMethods, LocalHost};
 use std::collections::{BTreeMap, BTreeSet};
@@ -59,6 +59,12 @@ impl History {
             };
             history.add(name_of(model, method), without_enum_values(result));
         }
+        for (name, function) in &model.functions {
+            history.add(
+                format!("/{name}"),
+                function.home(model).unwrap_or_default().to_owned(),
+            );
+        }
         let lines = history.results.iter().flat_map(|(name, results)| {
             results
                 .iter()
@@ -74,6 +80,17 @@ impl History {
 
     fn add(&mut self, name: String, result: String) {
         self.results.entry(name).or_default().insert(result);
+    }
+
+    /// Returns the parameters whose servers may have stored replies of earlier versions of a function.
+    pub fn former_homes(&self, model: &Model, function: &Function) -> Vec<&str> {
+        let homes = self
+            .results
+            .get(&format!("/{}", function.method.about.name));
+        let homes = homes.into_iter().flatten().map(String::as_str);
+        homes
+            .filter(|it| Some(*it) != function.home(model))
+            .collect()
     }
 
     pub fn of(&self, model: &Model, method: &Method, is_version_3: bool) -> Past {

@@ -99,6 +99,28 @@ pub struct Function {
     pub code: &'static cmsl_runtime::object::atomic::AtomicFunction,
 }
 
+impl Function {
+    /// Returns the name of the first server parameter.
+    pub fn home(&self, model: &Model) -> Option<&'static str> {
+        let may_be_server = |class: usize| {
+            let mut family = model.classes[class].family.iter();
+            family.any(|it| model.classes[*it].about.is_server)
+        };
+        let mut parameters = self
+            .method
+            .about
+            .parameters
+            .iter()
+            .zip(&self.method.parameters);
+        parameters.find_map(|(parameter, ty)| match *ty {
+            Type::Keyed(Some(class)) | Type::Reference(Some(class)) if may_be_server(class) => {
+                Some(parameter.0)
+            }
+            _ => None,
+        })
+    }
+}
+
 /// Returns a type as a signature has it.
 pub fn without_enum_values(ty: &str) -> String {
     String::from_iter(ty.split('}').filter_map(|it| it.split(" {").next()))

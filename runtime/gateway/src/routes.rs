@@ -40,11 +40,15 @@ pub fn router(api: &'static Api, node: &Node) -> Router {
 }
 
 pub fn routes(gateway: Arc<Gateway>, docs: Docs) -> Router {
-    let unknown = async |uri: Uri| {
+    let has_functions = !gateway.model.functions.is_empty();
+    let unknown = async move |uri: Uri| {
         let detail = match uri.path() {
             path if path.starts_with("/blobs/") => "the path of a blob is /blobs/STORE/NAME",
             path if path.len() > 1 && path.ends_with('/') => {
                 "remove the `/` at the end of the path"
+            }
+            path if path.rfind('/') == Some(0) && has_functions => {
+                "no atomic function of this name is exposed, and the path of a call is /CLASS/NAME/METHOD"
             }
             _ => {
                 "the path of a call is /CLASS/NAME/METHOD, or /CLASS/NAME/KEY/METHOD with a percent-encoded key"

@@ -23,6 +23,8 @@ pub struct Schema {
     pub classes: Vec<Class>,
     /// The enumerations.
     pub enums: Vec<Enumeration>,
+    /// The atomic functions.
+    pub functions: Vec<Method>,
     /// False for a schema of release 0.2.0, which has only the names, attributes and method types
     /// of classes. In such a schema the other lists are empty, even if the program had bases,
     /// invariants or enumerations.
@@ -153,6 +155,7 @@ impl Schema {
         Ok(Self {
             classes: classes.ok_or_else(none)?,
             enums: items(&value, "enums", enumeration).ok_or_else(none)?,
+            functions: items(&value, "functions", Method::read).ok_or_else(none)?,
             is_complete: is_true(&value, "complete"),
             has_typed_results: is_true(&value, "typed_results"),
         })
@@ -166,14 +169,20 @@ impl Schema {
         let enums = self.enums.iter().map(|Enumeration { name, values }| {
             Json::object([("name", name.into()), ("values", Json::array(values))]).on_one_line()
         });
-        let schema = Json::object([
+        let mut schema = vec![
             ("format", FORMAT.into()),
             ("complete", self.is_complete.into()),
             ("typed_results", self.has_typed_results.into()),
             ("classes", Json::array(classes)),
             ("enums", Json::array(enums)),
-        ]);
-        schema.render(Layout::Indented) + "\n"
+        ];
+        if !self.functions.is_empty() {
+            schema.push((
+                "functions",
+                Json::array(self.functions.iter().map(Method::to_json)),
+            ));
+        }
+        Json::Object(schema).render(Layout::Indented) + "\n"
     }
 }
 
@@ -417,6 +426,7 @@ mod tests {
                 name: own("level"),
                 values: vec![own("low")],
             }],
+            functions: Vec::new(),
             is_complete: true,
             has_typed_results: true,
         }
@@ -426,6 +436,15 @@ mod tests {
     fn schema_round_trips_even_with_bom_crlf_or_unknown_keys() {
         let text = schema().text();
         assert_eq!(Schema::read(text.as_bytes()), Ok(schema()));
+        let functions = schema().classes.remove(1).methods;
+        let with_functions = Schema {
+            functions,
+            ..schema()
+        };
+        assert_eq!(
+            Schema::read(with_functions.text().as_bytes()),
+            Ok(with_functions)
+        );
         let saved = format!("\u{feff}{}", text.replace('\n', "\r\n"));
         assert_eq!(Schema::read(saved.as_bytes()), Ok(schema()));
         let more = text.replace("\"format\"", "\"later\": [{}],\n\"format\"");

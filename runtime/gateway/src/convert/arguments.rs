@@ -128,24 +128,24 @@ pub fn encode(
     })
 }
 
-/// Returns the home of an atomic function and the key in it, even if the other arguments are invalid.
+/// Returns the home that this argument of an atomic function selects, and its key, even if the other arguments
+/// are invalid.
 pub fn home_of(
     model: &Model,
     function: &Method,
+    parameter: &str,
     body: &[u8],
     names: &mut Names<'_>,
 ) -> Option<(Home, Option<String>)> {
-    let may_be_server = |class: usize| {
-        let mut family = model.classes[class].family.iter();
-        family.any(|it| model.classes[*it].about.is_server)
+    let place = function
+        .about
+        .parameters
+        .iter()
+        .position(|it| it.0 == parameter)?;
+    let (Type::Keyed(Some(class)) | Type::Reference(Some(class))) = function.parameters[place]
+    else {
+        return None;
     };
-    let mut parameters = function.about.parameters.iter().zip(&function.parameters);
-    let (parameter, class) = parameters.find_map(|(parameter, ty)| match *ty {
-        Type::Keyed(Some(class)) | Type::Reference(Some(class)) if may_be_server(class) => {
-            Some((parameter.0, class))
-        }
-        _ => None,
-    })?;
     let root = parse(Source::Body(body)).ok()?;
     let json = root.member(parameter)?;
     let text = |name| required_text(json, name).ok();

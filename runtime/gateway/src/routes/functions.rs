@@ -41,10 +41,13 @@ pub async fn answer(gateway: &Gateway, function: &Function, request: Request) ->
     let (model, method) = (&gateway.model, &function.method);
     let encode = |names: &mut Names<'_>| {
         let arguments = convert::encode(model, method, Source::Body(&json), names);
-        (arguments, convert::home_of(model, method, &json, names))
+        let mut home_of = |parameter| convert::home_of(model, method, parameter, &json, names);
+        let former = gateway.former_homes(function).into_iter();
+        let former = Vec::from_iter(former.filter_map(|it| Some(home_of(it)?.0)));
+        (arguments, function.home(model).and_then(home_of), former)
     };
     let mut names = Names::new(gateway, &caller).of_any_server();
-    let (arguments, home) = names.convert(encode).await?;
+    let (arguments, home, former_homes) = names.convert(encode).await?;
     let ((home, key), arguments) = (home.unzip(), arguments?);
     let request = id.map(|id| (id, arguments.fingerprint));
     // The arguments may have been valid for an earlier call with this key.
@@ -65,13 +68,27 @@ pub async fn answer(gateway: &Gateway, function: &Function, request: Request) ->
         .capacity
         .call(server, key.flatten().as_deref())
         .await?;
-    let call = FunctionCall {
-        function: function.code,
-        arguments,
-        request,
-        timeout: Some(CALL_TIMEOUT),
+    let call = |arguments| {
+        gateway.upstream.call_function(FunctionCall {
+            function: function.code,
+            arguments,
+            request,
+            timeout: Some(CALL_TIMEOUT),
+        })
     };
-    let reply = gateway.upstream.call_function(call).await?;
+    let reply = 'reply: {
+        for &home in &former_homes {
+            let stored = call(Err(home)).await?;
+            if *stored.body != NOT_STORED {
+                break 'reply stored;
+            }
+        }
+        if !former_homes.is_empty() && gateway.upstream.host.has_other_program() {
+            let detail = "the function has a new first server parameter, and other hosts run another program";
+            return Err(Problem::new(problem::UNAVAILABLE, detail));
+        }
+        call(arguments).await?
+    };
     if let Some(problem) = problem.filter(|_| *reply.body == NOT_STORED) {
         return Err(unless_upgrading(gateway, problem));
     }

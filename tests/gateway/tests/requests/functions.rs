@@ -97,3 +97,21 @@ fn repetition_gets_its_result_after_the_deletion_of_an_argument() {
     call(4).key("one").send().problem(422, "key_reused");
     call(3).key("two").send().problem(400, "bad_arguments");
 }
+
+#[test]
+fn repetition_finds_its_result_after_the_home_has_moved_to_another_parameter() {
+    let mut zoo = Zoo::with([ZOO; 3], "wallets");
+    let deposit = zoo.post("farm::wallet/all/ann/deposit", json!({"amount": 10}));
+    assert_eq!(deposit.key("first").repeat().result(), "10");
+    let call = |zoo: &Zoo, key| {
+        zoo.post("farm::transfer", transfer("ann", "main", 3))
+            .key(key)
+    };
+    assert_eq!(call(&zoo, "one").repeat().result(), "3");
+    for host in 0..3 {
+        zoo.hosts.kill(host);
+        zoo.start_host(host, env!("CARGO_BIN_EXE_later-zoo"));
+        assert_eq!(call(&zoo, "one").repeat().result(), "3");
+    }
+    assert_eq!(call(&zoo, "two").repeat().result(), "6");
+}
