@@ -63,6 +63,20 @@ pub(crate) struct Entry {
     pub bytes: Arc<[u8]>,
 }
 
+impl Entry {
+    /// Returns a timer as if it had been set `now`, if that makes it due earlier.
+    fn rewound(&self, now: i64) -> Option<Arc<Self>> {
+        let wait = self.delay.max(self.period);
+        let due = now.saturating_add(wait);
+        (wait > 0 && due < self.due).then(|| {
+            Arc::new(Self {
+                due,
+                ..self.clone()
+            })
+        })
+    }
+}
+
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum TimerState {
     #[default]
@@ -321,16 +335,15 @@ impl Agenda {
     }
 
     fn rewind(&mut self, now: i64) {
-        for timer in self.timers.clone().values() {
-            let wait = timer.delay.max(timer.period);
-            let due = now.saturating_add(wait);
-            if wait > 0 && due < timer.due {
-                self.apply(&Change::Set(Arc::new(Entry {
-                    due,
-                    ..Entry::clone(timer)
-                })));
-            }
+        for timer in self
+            .timers
+            .clone()
+            .values()
+            .filter_map(|it| it.rewound(now))
+        {
+            self.apply(&Change::Set(timer));
         }
+        self.rewind_locks(now);
         Arc::make_mut(&mut self.notes).rewind(now);
     }
 

@@ -135,8 +135,7 @@ impl Connector {
 
     /// Whether the keys are those of a Byzantine cluster.
     pub fn is_byzantine(&self) -> bool {
-        let shared = self.shared.lock();
-        shared.access.is_byzantine()
+        self.lock().access.is_byzantine()
     }
 
     /// Creates a connector that calls `find` on first use to discover or start the cluster.

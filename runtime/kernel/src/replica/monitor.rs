@@ -151,9 +151,12 @@ impl Replica {
 
     pub(super) fn name_of(&self, method: u64) -> &'static str {
         let known = self.class.calls.iter().find(|(_, known)| *known == method);
-        known.map_or(if method == TICK { "a timer" } else { "?" }, |(name, _)| {
-            name
-        })
+        match known {
+            Some((name, _)) => name,
+            None if method == TICK => "a timer",
+            None if cmsl_client::call::atomic::is_of_block(method) => "a call of an atomic block",
+            None => "?",
+        }
     }
 
     pub(super) fn running(&self, now: Time) -> Option<Running> {

@@ -299,11 +299,27 @@ impl Agenda {
         for change in lock.timers.iter().filter(|_| commits) {
             self.apply(change);
         }
-        // A tick wakes the calls, because finishing a block must need no code of the program.
+        // A tick wakes the calls that this command does not.
         for queue in lock.keys.iter().map(|token| Queue::of_token(*token)) {
             if self.waiting_in(queue).next().is_some() {
                 self.set_backlog(queue, true);
             }
+        }
+    }
+
+    /// Moves the locks back with a clock that has been reset.
+    pub(super) fn rewind_locks(&mut self, now: i64) {
+        for lock in Vec::from_iter(self.locks().cloned()) {
+            let mut lock = Lock::clone(&lock);
+            lock.since = lock.since.min(now);
+            for change in &mut lock.timers {
+                if let Change::Set(timer) = change
+                    && let Some(rewound) = timer.rewound(now)
+                {
+                    *timer = rewound;
+                }
+            }
+            self.lock(&Arc::new(lock));
         }
     }
 
@@ -340,6 +356,30 @@ mod tests {
     use super::*;
 
     const HOME: ServerId = ServerId(7);
+
+    #[test]
+    fn reset_of_the_clock_moves_a_lock_and_its_timers_back() {
+        let timer = Entry {
+            number: 1,
+            due: 1005,
+            delay: 5,
+            ..Entry::default()
+        };
+        let mut agenda = Agenda::default();
+        agenda.lock(&Arc::new(Lock {
+            block: (HOME, 1),
+            others: Vec::new(),
+            age: (0, 0),
+            since: 1000,
+            keys: Vec::new(),
+            timers: vec![Change::Set(Arc::new(timer))],
+            returned: None,
+        }));
+        agenda.apply(&Change::Rewind(10));
+        assert_eq!(agenda.lock_of((HOME, 1)).unwrap().since, 10);
+        agenda.unlock((HOME, 1), true);
+        assert_eq!(agenda.timer(1).unwrap().due, 15);
+    }
 
     #[test]
     fn commit_is_known_until_the_home_lets_it_be_forgotten_and_survives_a_snapshot() {

@@ -27,7 +27,7 @@ impl Queue {
         self.0.unwrap_or(0).cast_unsigned()
     }
 
-    pub(super) fn of_token(token: u64) -> Self {
+    pub(crate) fn of_token(token: u64) -> Self {
         Self((token != 0).then_some(token.cast_signed()))
     }
 }

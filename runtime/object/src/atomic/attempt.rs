@@ -68,7 +68,14 @@ impl Attempt {
             return None;
         }
         let noted = self.note(server, call, reply, connector);
-        noted.map_err(|end| self.end = Some(end)).ok()
+        let end = |end| match end {
+            // An earlier call without a trial may have ended the block before it reached the limit.
+            End::Failed(CallError::ResourceExhausted(_)) if !self.is_cautious && self.calls > 1 => {
+                End::Conflict
+            }
+            end => end,
+        };
+        noted.map_err(end).map_err(|end| self.end = Some(end)).ok()
     }
 
     fn note(
@@ -106,12 +113,7 @@ impl Attempt {
         };
         let (part, mut tried) = (&mut self.parts[place], None);
         if self.is_cautious || matches!(reply, Reply::Used | Reply::IgnoredInTry) {
-            let method = if self.is_cautious {
-                TRIAL_AT_LEADER
-            } else {
-                TRIAL
-            };
-            let (time, answer) = try_call(part, &call, method, connector)?;
+            let (time, answer) = try_call(part, &call, self.is_cautious, connector)?;
             part.time.get_or_insert(time);
             if reply == Reply::Used || answer.first() != Some(&RESULT) {
                 call.expected = Expected::reply(&answer);
@@ -173,15 +175,20 @@ impl Attempt {
     }
 }
 
-/// Has the server execute the earlier calls to the same key, and then `call`.
+/// Has the server execute the earlier calls to the same key, and then `call`. A cautious trial includes the
+/// calls to other keys, because the keys of a partition share the numbers of their timers.
 fn try_call(
     part: &Part,
     call: &InnerCall,
-    method: u64,
+    is_cautious: bool,
     connector: &Connector,
 ) -> Result<Tried, End> {
     let key = key_of(&call.bytes);
-    let earlier = part.calls.iter().filter(|it| key_of(&it.bytes) == key);
+    let earlier = part
+        .calls
+        .iter()
+        .filter(|it| is_cautious || key_of(&it.bytes) == key);
+    let method = if is_cautious { TRIAL_AT_LEADER } else { TRIAL };
     let tried = InnerCall {
         expected: Expected::Anything,
         ..call.clone()

@@ -17,16 +17,14 @@ use certify::conflict;
 use cmsl_base::wire::{Reader, Wire};
 use cmsl_client::call::RESULT;
 use cmsl_client::call::atomic::{
-    Age, BEGIN, BYTES_MAX, Begin, BlockId, Knowledge, NEEDS_REFRESH, NOT_STORED, Part, Prepare,
-    STEP, Step, StepResult, Tried, read_arguments,
+    Age, BEGIN, Begin, BlockId, Knowledge, NEEDS_REFRESH, NOT_STORED, Part, Prepare, STEP, Step,
+    StepResult, Tried, read_arguments,
 };
 use cmsl_client::call::queued::{QUEUE_IS_FULL, Standing};
 use std::sync::Arc;
 
 /// The message for a block whose home is being deleted.
 const CLOSED: &str = "the server has been deleted";
-/// Maximum size of a reply that a vote carries.
-const RETURNED_BYTES_MAX: usize = BYTES_MAX;
 
 /// The age in nanoseconds from which an operator may decide a block.
 const OVERDUE_AFTER: i64 = 4_000_000_000;
@@ -314,6 +312,11 @@ impl Replica {
                 if agenda.floor_of(block.0) < floor.number {
                     self.change_blocks(BlockChange::Floor(block.0, floor));
                 }
+                // Waiting calls must see the block before a later call changes its keys again.
+                if commits && !self.may_wait_for_lock(environment) {
+                    let keys = agenda.lock_of(block).into_iter().flat_map(|it| &it.keys);
+                    changed.extend(keys.map(|it| Queue::of_token(*it)));
+                }
                 return (self.finish_block(block, commits), StepResult::Done);
             }
             Step::ListOverdue(home) => {
@@ -380,15 +383,8 @@ impl Replica {
         let certified = self.certify(&prepare.part, Some(block), environment);
         let mut executed = certified.map_err(StepResult::No)?;
         let returned = executed.reply.take();
-        let is_too_large = returned
-            .as_ref()
-            .is_some_and(|it| it.len() > RETURNED_BYTES_MAX);
-        if prepare.discards || is_too_large {
+        if prepare.discards {
             self.undo_calls(&mut executed);
-        }
-        if is_too_large {
-            let why = "the result of an atomic block can have 1 MiB, not more";
-            return Err(StepResult::No(exhausted(why)));
         }
         let lock = Lock {
             block,

@@ -118,6 +118,14 @@ impl Workload {
     }
 }
 
+async fn joined<T>(cluster: &Cluster, task: JoinHandle<T>, otherwise: &str) -> T {
+    tokio::select! {
+        biased;
+        result = task => result.unwrap(),
+        () = cluster.sleep(200 * SECOND) => panic!("{otherwise}"),
+    }
+}
+
 /// Returns the time that the transactions took, with their pauses.
 async fn check_seed(seed: u64, has_faults: bool) -> Duration {
     let cluster = testing::cluster(3 + (seed % 2) as u16).seed(seed);
@@ -157,7 +165,7 @@ async fn check_seed(seed: u64, has_faults: bool) -> Duration {
     });
     let (mut history, mut lists) = (Vec::new(), Lists::new());
     for task in tasks {
-        history.extend(task.await.unwrap());
+        history.extend(joined(&cluster, task, "a key stays locked").await);
     }
     let took = cluster.now().duration_since(began).unwrap();
     cluster.advance(15 * SECOND).await;
@@ -179,15 +187,7 @@ async fn check_seed(seed: u64, has_faults: bool) -> Duration {
     });
     let waiting = std::mem::take(&mut *workload.waiting.lock().unwrap());
     for call in waiting {
-        let mut seconds = 0..120;
-        while !call.is_finished() {
-            assert!(
-                seconds.next().is_some(),
-                "a call waits although its condition holds"
-            );
-            cluster.advance(SECOND).await;
-        }
-        history.push(call.await.unwrap());
+        history.push(joined(&cluster, call, "a call waits although its condition holds").await);
     }
     for key in keys {
         let numbers = workload.journals.key(&key).numbers().timeout(60 * SECOND);

@@ -7,7 +7,7 @@ use crate::call::{bad_cast, exhausted};
 use crate::header::FROZEN_BEYOND;
 use crate::server::{Caller, Replica};
 use crate::{EFFECT_BYTES_MAX, Environment, Verdict};
-use cmsl_client::call::atomic::{BlockId, Expected, InnerCall, Part};
+use cmsl_client::call::atomic::{BYTES_MAX, BlockId, Expected, InnerCall, Part};
 use cmsl_client::call::queued::Standing;
 
 /// Maximum size of the changes of one part. The rest of a command is for the calls that they wake.
@@ -103,6 +103,11 @@ impl Replica {
                 return Err(execution.reply);
             }
             Expected::Anything => executed.reply = Some(execution.reply),
+            Expected::Returned if has_completed && execution.reply.len() > BYTES_MAX => {
+                return Err(exhausted(
+                    "the result of an atomic block can have 1 MiB, not more",
+                ));
+            }
             Expected::Returned if has_completed => executed.reply = Some(execution.reply),
             Expected::NoException if has_completed => {}
             Expected::Same(_) if Expected::reply(&execution.reply) == call.expected => {}
