@@ -10,10 +10,12 @@ use tokio::sync::Semaphore;
 /// Number of keys above which those without calls are forgotten.
 const KEYS_MAX: usize = 1024;
 
+type Key = (ServerId, Box<str>);
+
 /// Once half of a server's places are taken, each key gets at most a sixteenth of them in addition.
 pub struct KeyShares {
     places_max: usize,
-    shares: Mutex<SortedMap<(ServerId, Box<str>), Arc<Semaphore>>>,
+    shares: Mutex<SortedMap<Key, Arc<Semaphore>>>,
 }
 
 impl KeyShares {
