@@ -1,6 +1,6 @@
 //! Atomic blocks in the program `atomic.cmsl`: faults under load, backups, and a home that is lost.
 
-use crate::compiled::{CompiledCluster, built, output_of};
+use crate::compiled::{CompiledCluster, built, output_of, released};
 use crate::harness::within;
 use crate::keyed::add_hosts;
 use crate::network::Network;
@@ -12,13 +12,13 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 static FIRST: LazyLock<PathBuf> = LazyLock::new(|| cmsl_tests::build("tests/cluster/atomic.cmsl"));
-static SECOND: LazyLock<PathBuf> = LazyLock::new(|| {
-    let text = include_str!("atomic.cmsl").replace("// attributes", "attribute list<long> extra;");
-    built(
-        "edited-atomic/atomic.cmsl",
-        &text.replace("moves++;", "moves++; extra = [n];"),
-    )
-});
+const SOURCE: &str = include_str!("atomic.cmsl");
+
+/// Returns the program with another attribute.
+fn second_source() -> String {
+    let text = SOURCE.replace("// attributes", "attribute list<long> extra;");
+    text.replace("moves++;", "moves++; extra = [n];")
+}
 
 const TOTAL: u64 = 200 * 100;
 
@@ -26,13 +26,17 @@ const TOTAL: u64 = 200 * 100;
 struct Bank(CompiledCluster, Option<Network>);
 
 impl Bank {
-    fn open(how: &str, network: Option<Network>) -> Self {
+    fn with_single_replicas() -> Self {
+        Self::open(&FIRST, "pair", None)
+    }
+
+    fn open(program: &Path, how: &str, network: Option<Network>) -> Self {
         let addresses = network
             .as_ref()
             .map_or_else(|| free_addresses(3), |it| it.addresses(3));
         let mut bank = Self(CompiledCluster::at(addresses), network);
         bank.0.set_variable("CMSL_BALANCE_SECONDS", "1");
-        (0..3).for_each(|host| bank.start(host, &FIRST));
+        (0..3).for_each(|host| bank.start(host, program));
         assert_eq!(bank.says(how), "");
         bank
     }
@@ -143,22 +147,21 @@ impl Bank {
 }
 
 /// Runs eight clients through phases with different faults, each of which has at least `step` transfers.
-fn transfers_conserve_the_total(step: u64, network: Option<Network>) {
-    let second = &*SECOND;
-    let mut bank = Bank::open("create", network);
+fn transfers_conserve_the_total([first, second]: [&Path; 2], step: u64, network: Option<Network>) {
+    let mut bank = Bank::open(first, "create", network);
     let clients = [(); 8].map(|()| bank.begin("load"));
     bank.await_transfers(step);
     bank.0.kill(1);
     bank.await_transfers(step);
-    assert_eq!(bank.total_of_backup(&FIRST, "first"), TOTAL);
+    assert_eq!(bank.total_of_backup(first, "first"), TOTAL);
     bank.0.kill_all();
-    (0..3).for_each(|host| bank.start(host, &FIRST));
+    (0..3).for_each(|host| bank.start(host, first));
     bank.await_transfers(step);
     if let Some(network) = &bank.1 {
         // The clients still reach both sides.
         network.cut(&[(1, 0), (1, 2), (0, 1), (2, 1)]);
         bank.await_transfers(step);
-        assert_eq!(bank.total_of_backup(&FIRST, "partitioned"), TOTAL);
+        assert_eq!(bank.total_of_backup(first, "partitioned"), TOTAL);
         assert!(network.heal() > 0);
     }
     // A suspended host is cut off from the others, and returns with its old beliefs.
@@ -173,19 +176,19 @@ fn transfers_conserve_the_total(step: u64, network: Option<Network>) {
     assert_eq!(bank.total_of_backup(second, "second"), TOTAL);
     // The blocks that are open now can finish only after the rollback.
     bank.0.kill_all();
-    (0..3).for_each(|host| bank.start(host, &FIRST));
+    (0..3).for_each(|host| bank.start(host, first));
     until("the rollback", || {
-        (bank.0.operate(&FIRST, "rollback --yes").status == Some(0)).then_some(())
+        (bank.0.operate(first, "rollback --yes").status == Some(0)).then_some(())
     });
     bank.await_transfers(step);
     let address = bank
         .1
         .as_ref()
         .map_or_else(|| free_addresses(1), |it| vec![it.outside()]);
-    let _new_host = add_hosts(&bank.0, &FIRST, address);
+    let _new_host = add_hosts(&bank.0, first, address);
     bank.0.wait_for_log("has moved to another host");
     bank.await_transfers(2 * step);
-    assert_eq!(bank.total_of_backup(&FIRST, "third"), TOTAL);
+    assert_eq!(bank.total_of_backup(first, "third"), TOTAL);
 
     bank.says("stop");
     let done = clients.map(|it| output_of(it).parse::<u64>().unwrap());
@@ -196,20 +199,23 @@ fn transfers_conserve_the_total(step: u64, network: Option<Network>) {
 #[test]
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn transfers_survive_kills_a_pause_an_upgrade_and_a_new_host() {
-    transfers_conserve_the_total(150, None);
+    let second = built("edited-atomic/atomic.cmsl", &second_source());
+    transfers_conserve_the_total([&FIRST, &second], 150, None);
 }
 
 #[test]
 #[ignore = "needs root, iproute2 and nftables"]
 fn hundred_thousand_transfers_survive_the_same_and_a_partition() {
     let network = Network::new(3).expect("network namespaces need root and `ip`");
-    transfers_conserve_the_total(12_000, Some(network));
+    let first = released("released-atomic/atomic.cmsl", SOURCE);
+    let second = released("released-edited-atomic/atomic.cmsl", &second_source());
+    transfers_conserve_the_total([&first, &second], 12_000, Some(network));
 }
 
 #[test]
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn operator_decides_the_blocks_of_a_lost_home() {
-    let mut bank = Bank::open("pair", None);
+    let mut bank = Bank::with_single_replicas();
     let (home, other) = (bank.id("home"), bank.id("other"));
     // `transfer` has its home at its first parameter.
     let mut client = bank.begin("shuttle");
@@ -263,7 +269,7 @@ fn operator_decides_the_blocks_of_a_lost_home() {
 #[test]
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn block_that_a_participant_has_not_prepared_cannot_be_committed() {
-    let mut bank = Bank::open("pair", None);
+    let mut bank = Bank::with_single_replicas();
     let (home, other) = (bank.id("home"), bank.id("other"));
     bank.interrupt_a_block();
 
@@ -294,16 +300,14 @@ fn block_that_a_participant_has_not_prepared_cannot_be_committed() {
 #[test]
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn home_whose_class_begins_to_call_servers_aborts_its_blocks() {
-    let (class, _) = include_str!("atomic.cmsl")
-        .split_once("atomic void")
-        .unwrap();
+    let (class, _) = SOURCE.split_once("atomic void").unwrap();
     let class = class.replace(
         "// methods",
         "long poke (account it) { it->add (0); return 1; }",
     );
     let main = r#"void main () { println ("{}", find<account> ("home")->poke (find<account> ("other"))); }"#;
     let edited = built("unfit-atomic/atomic.cmsl", &(class + main));
-    let mut bank = Bank::open("pair", None);
+    let mut bank = Bank::with_single_replicas();
     bank.interrupt_a_block();
     // Without `third`, the block stays undecided for two seconds, in which the call arrives.
     bank.0.kill(2);
@@ -324,7 +328,7 @@ fn home_whose_class_begins_to_call_servers_aborts_its_blocks() {
 #[test]
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn participant_without_disk_space_refuses_blocks() {
-    let mut bank = Bank::open("pair", None);
+    let mut bank = Bank::with_single_replicas();
     bank.says("grant 1");
     assert_eq!(bank.says("get third"), "101");
     bank.0.stop(&[2], Signal::TERM);

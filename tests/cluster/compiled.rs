@@ -28,10 +28,22 @@ pub static EDITED: LazyLock<PathBuf> = LazyLock::new(|| {
 /// Writes source code to the file `name` next to the test executables, builds it, and returns the
 /// executable.
 pub fn built(name: &str, text: &str) -> PathBuf {
+    built_with(&[], name, text)
+}
+
+/// Like `built`, with all optimisations.
+pub fn released(name: &str, text: &str) -> PathBuf {
+    built_with(&["--release"], name, text)
+}
+
+fn built_with(flags: &[&str], name: &str, text: &str) -> PathBuf {
     let source = beside_tests(name);
     write_if_changed(&source, text);
     let executable = source.with_extension("");
-    let build = Cmsl::new(["build", "-o"]).arg(&executable).arg(source);
+    let build = Cmsl::new(["build", "-o"])
+        .arg(&executable)
+        .args(flags)
+        .arg(source);
     let _ = build.run().expect_status(0);
     executable
 }

@@ -1,6 +1,6 @@
 //! Keyed servers in the program `keyed.cmsl`: restarts, backups, edits, commands and new hosts.
 
-use crate::compiled::{CompiledCluster, built, output_of};
+use crate::compiled::{CompiledCluster, built, output_of, released};
 use cmsl_harness::{Process, Signal, free_addresses, until, until_within};
 use cmsl_runtime::identity::HostId;
 use cmsl_runtime::status::{self, ClusterStatus, ServerView};
@@ -225,9 +225,7 @@ fn new_hosts_take_half_of_the_keys_without_a_failed_call() {
 #[test]
 #[ignore = "takes long"]
 fn million_keys_are_small_and_spread_over_new_hosts() {
-    let program = cmsl_tests::beside_tests("released-keyed");
-    let build = cmsl_tests::Cmsl::new(["build", "--release", "tests/cluster/keyed.cmsl", "-o"]);
-    let _ = build.arg(&program).run().expect_status(0);
+    let program = released("million-keys/keyed.cmsl", SOURCE);
     let per_key = grow_under_load(&program, 1_000_000);
     assert!(per_key <= 300, "{per_key}");
 }
