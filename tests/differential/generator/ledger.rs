@@ -46,8 +46,18 @@ impl Generator {
         self.open("string show () const");
         self.line("return format (\"{}/{}/{}\", total, tag_of (kept), text);");
         self.close();
+        self.private_fields(&fields);
+        self.scope.truncate(outer);
+        self.close();
+        if self.seed % 2 == 1 {
+            self.strict_ledger(&name);
+        }
+    }
+
+    /// Writes the private section of a class with these attributes.
+    pub fn private_fields(&mut self, fields: &[(String, Ty)]) {
         self.line("private:");
-        for (field, ty) in &fields {
+        for (field, ty) in fields {
             let word = if matches!(ty, Ty::Class(_)) {
                 "relation"
             } else {
@@ -55,11 +65,6 @@ impl Generator {
             };
             let declared = self.declared(ty, field);
             self.line(&format!("{word} {declared};"));
-        }
-        self.scope.truncate(outer);
-        self.close();
-        if self.seed % 2 == 1 {
-            self.strict_ledger(&name);
         }
     }
 

@@ -46,16 +46,7 @@ impl Generator {
         self.close();
         self.line("int get () const { return total; }");
         self.server_show(&fields);
-        self.line("private:");
-        for (field, ty) in &fields {
-            let word = if matches!(ty, Ty::Class(_)) {
-                "relation"
-            } else {
-                "attribute"
-            };
-            let declared = self.declared(ty, field);
-            self.line(&format!("{word} {declared};"));
-        }
+        self.private_fields(&fields);
         self.scope.truncate(outer);
         self.close();
     }

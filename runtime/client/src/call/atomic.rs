@@ -143,7 +143,7 @@ pub struct Floor {
     pub committed: Vec<u64>,
 }
 
-/// What a server knows about a block.
+/// The state of a block in one server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Knowledge {
     /// It is the home, and has the record.

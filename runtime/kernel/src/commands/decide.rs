@@ -23,7 +23,7 @@ pub struct Decision {
     pub confirmation: Confirmation,
 }
 
-/// What the servers of a block that can be reached know about it.
+/// The state of a block in each of its available participants.
 type Block = BTreeMap<ServerId, Knowledge>;
 
 /// Returns whether the home can only have committed a block, or only have aborted it.

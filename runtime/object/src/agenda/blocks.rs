@@ -210,7 +210,7 @@ impl Agenda {
             || (self.blocks.as_ref()).is_some_and(|it| it.finished.contains_key(&block))
     }
 
-    /// Returns what a participant knows about a block.
+    /// Returns the state of a block in this participant.
     pub(crate) fn knowledge_of(&self, block @ (home, number): BlockId) -> Knowledge {
         let is_kept = |floor: &Arc<Floor>| floor.committed.contains(&number);
         match &self.blocks {
