@@ -5,7 +5,10 @@ use crate::harness::within;
 use crate::keyed::add_hosts;
 use crate::network::Network;
 use cmsl_harness::{Process, Signal, free_addresses, until, until_within};
+use cmsl_runtime::client::call::atomic::{Knowledge, STEP, Step, StepResult, arguments_of};
+use cmsl_runtime::contact::Contact;
 use cmsl_runtime::identity::ServerId;
+use cmsl_runtime::wire::Wire;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::sync::LazyLock;
@@ -102,6 +105,35 @@ impl Bank {
             }
             stays.then_some(())
         });
+    }
+
+    /// Kills the home of a block that its only participant, `other`, has prepared.
+    fn interrupt_a_transfer(&mut self) {
+        let other = self.id("other");
+        // `transfer` has its home at its first parameter.
+        let mut client = self.begin("shuttle");
+        until("a lock that stays", || {
+            let issued = || Some(self.0.status().server(other)?.issued);
+            let before = until("the participant", issued);
+            until("transfers", || issued().filter(|it| *it > before + 20));
+            self.0.kill(1);
+            let stays = self.keeps_a_lock(other);
+            if !stays {
+                self.0.start(1, &FIRST);
+            }
+            stays.then_some(())
+        });
+        let _ = (client.kill(), client.wait());
+    }
+
+    /// Executes a step as `kernel decide` does.
+    fn step(&self, server: ServerId, step: &Step) -> StepResult {
+        let contact = Contact::named(&self.0.addresses[0].to_string()).unwrap();
+        let reply = contact.connector().with(|client| {
+            let ticket = client.invoke(server, STEP, &arguments_of(step))?;
+            client.reply(ticket)
+        });
+        StepResult::from_bytes(&reply.unwrap().body[1..]).unwrap()
     }
 
     fn restored(program: &Path, file: &Path) -> (Self, String) {
@@ -216,21 +248,8 @@ fn hundred_thousand_transfers_survive_the_same_and_a_partition() {
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn operator_decides_the_blocks_of_a_lost_home() {
     let mut bank = Bank::with_single_replicas();
-    let (home, other) = (bank.id("home"), bank.id("other"));
-    // `transfer` has its home at its first parameter.
-    let mut client = bank.begin("shuttle");
-    until("a lock that stays", || {
-        let issued = || Some(bank.0.status().server(other)?.issued);
-        let before = until("the participant", issued);
-        until("transfers", || issued().filter(|it| *it > before + 20));
-        bank.0.kill(1);
-        let stays = bank.keeps_a_lock(other);
-        if !stays {
-            bank.0.start(1, &FIRST);
-        }
-        stays.then_some(())
-    });
-    let _ = (client.kill(), client.wait());
+    let home = bank.id("home");
+    bank.interrupt_a_transfer();
     let reader = bank.begin("get other");
     until("the advice", || {
         bank.0.status().to_text().find("see `kernel decide`")
@@ -268,6 +287,73 @@ fn operator_decides_the_blocks_of_a_lost_home() {
 
 #[test]
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn home_that_returns_after_a_decision_serves_nobody_until_it_is_readmitted() {
+    let mut bank = Bank::with_single_replicas();
+    let home = bank.id("home");
+    bank.interrupt_a_transfer();
+    let words = format!("decide {} commit --yes", home.0);
+    let report = bank.0.operate(&FIRST, &words).expect_status(0).stdout;
+    assert!(
+        report.contains(&format!("if they return: {home}")),
+        "{report}"
+    );
+    let decided = bank.says("get other");
+
+    let mut reader = bank.begin("get home");
+    bank.start(1, &FIRST);
+    until("the home's replica", || {
+        let status = bank.0.status();
+        let view = status.server(home).filter(|it| it.leader.is_some())?;
+        status.is_fenced(view).then_some(())
+    });
+    assert!(bank.0.status().to_text().contains("see `kernel readmit`"));
+    // The block fails only when its caller has given up, which the reader has had time for.
+    let _ = cmsl_tests::run(bank.0.client_of(&FIRST, "grant 1")).expect_status(101);
+    assert!(reader.try_wait().unwrap().is_none());
+    assert_eq!(bank.says("get other"), decided);
+
+    let refused = bank.0.operate(&FIRST, "readmit home");
+    assert!(refused.stderr.contains("only in part"), "{refused:?}");
+    let _ = bank
+        .0
+        .operate(&FIRST, "readmit home --yes")
+        .expect_status(0);
+    assert!(["99", "100"].contains(&&*output_of(reader)));
+    bank.says("grant 1");
+    assert_eq!(bank.says("get third"), "101");
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn lock_that_an_operator_has_reserved_ignores_its_home() {
+    let mut bank = Bank::with_single_replicas();
+    let (home, other) = (bank.id("home"), bank.id("other"));
+    bank.interrupt_a_transfer();
+    let StepResult::Overdue(blocks) = bank.step(other, &Step::ListOverdue(home)) else {
+        panic!("no list of blocks");
+    };
+    let block = vec![(home, blocks[0].0)];
+    let prepared = StepResult::Known(vec![Knowledge::Prepared]);
+    assert_eq!(
+        bank.step(other, &Step::Reserve(block.clone(), true)),
+        prepared
+    );
+
+    let before = bank.0.status().server(other).unwrap().issued;
+    bank.start(1, &FIRST);
+    until("repeated decisions of the home", || {
+        (bank.0.status().server(other)?.issued > before + 30).then_some(())
+    });
+    assert_eq!(bank.step(other, &Step::Inquire(block)), prepared);
+    // The command gives the block back to a home that is available.
+    let refused = bank.0.operate(&FIRST, &format!("decide {} abort", home.0));
+    assert!(refused.stderr.contains("still finishing"), "{refused:?}");
+    let balances = ["get other", "get home"].map(|it| bank.says(it).parse::<u64>().unwrap());
+    assert_eq!(balances.iter().sum::<u64>(), 200);
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn block_that_a_participant_has_not_prepared_cannot_be_committed() {
     let mut bank = Bank::with_single_replicas();
     let (home, other) = (bank.id("home"), bank.id("other"));
@@ -290,6 +376,9 @@ fn block_that_a_participant_has_not_prepared_cannot_be_committed() {
     let report = decide(&bank, "commit");
     let balance = bank.says("get third");
     assert_eq!(bank.says("get other"), balance, "{report}");
+    // The home could only have aborted the block, so it may return.
+    bank.start(1, &FIRST);
+    assert_eq!(bank.says("get home"), balance, "{report}");
     assert_eq!(copy.says("get other"), balance);
     assert!(
         warnings.contains(&format!("`kernel decide {}`", home.0)),

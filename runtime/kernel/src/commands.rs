@@ -41,7 +41,7 @@ use cmsl_base::identity::{JoinState, Secret};
 use cmsl_client::contact::Contact;
 use cmsl_storage::{Folder, NodeIdentity};
 pub use configure::{Configure, Introduced, configure, first_configuration};
-pub use decide::{Decision, decide};
+pub use decide::{Decision, decide, readmit};
 pub use delete::delete;
 pub use discard::obstacles_to_removal;
 pub use discard::{Discard, discard};
@@ -151,6 +151,8 @@ pub enum Command {
     RequestIds(String, u64, Box<Contact>),
     /// Commit or abort the prepared blocks of a home that is lost.
     Decide(Decision, Box<Contact>),
+    /// Let the fenced server with this name, class or id serve again.
+    Readmit(String, Box<Contact>, Confirmation),
     /// List or change the tokens of the HTTP gateway.
     Token(TokenCommand, Box<Contact>),
     /// Store, fetch, list or remove blobs.
@@ -306,6 +308,10 @@ fn convert(program: &str, matches: &ArgMatches) -> Result<Command, String> {
         "delete" => {
             let server = positional(matches, "SERVER")?.to_owned();
             Command::Delete(server, cluster(matches)?, confirmation(matches))
+        }
+        "readmit" => {
+            let server = positional(matches, "SERVER")?.to_owned();
+            Command::Readmit(server, cluster(matches)?, confirmation(matches))
         }
         "decide" => {
             let text = positional(matches, "HOME")?;

@@ -180,6 +180,8 @@ impl Directory {
             DirectoryCall::Delete(servers) => (DirectoryReply::Deleted, self.delete(servers, None)),
             DirectoryCall::Coordinate(server) => done(self.coordinate(*server)),
             DirectoryCall::Drained(server) => done(self.drained(*server)),
+            DirectoryCall::Fence(servers) => done(Some(self.fence(servers))),
+            DirectoryCall::Readmit(server) => done(self.readmit(*server)),
             DirectoryCall::Invite {
                 name,
                 replaces,

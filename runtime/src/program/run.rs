@@ -146,6 +146,10 @@ fn kernel(program: &'static Program, arguments: &[String]) -> i32 {
             "kernel decide",
             commands::decide(&cluster, decision).map(line),
         ),
+        Command::Readmit(server, cluster, confirmation) => finish(
+            "kernel readmit",
+            commands::readmit(&cluster, &server, confirmation).map(line),
+        ),
         Command::Token(command, cluster) => {
             let print = |list: String| match &command.secret {
                 Some(text) => secret(format!("{text}\n")),

@@ -182,8 +182,16 @@ pub enum Step {
     Close,
     /// An operator's question for the overdue locks of a home that is lost.
     ListOverdue(ServerId),
-    /// An operator's question about these blocks.
+    /// An operator's question about these blocks. The server never prepares those that it does not know, so
+    /// that the answer stays true.
     Inquire(Vec<BlockId>),
+    /// Like `Inquire`. It also sets whether the locks of the blocks ignore their home, and wait for `Impose`.
+    Reserve(Vec<BlockId>, bool),
+    /// An operator's `Finish`.
+    Impose {
+        block: BlockId,
+        commits: bool,
+    },
 }
 
 /// The result of a [`Step`].
@@ -245,6 +253,8 @@ wire_enum!(Step, 1, "step of a block" {
     5 => Close,
     6 => ListOverdue(home),
     7 => Inquire(blocks),
+    8 => Reserve(blocks, is_reserved),
+    9 => Impose { block, commits },
 });
 wire_enum!(StepResult, 1, "result of a step" {
     0 => Done,

@@ -187,6 +187,10 @@ pub enum DirectoryCall {
     Coordinate(ServerId),
     /// Completes the deletion of such a server, which has no more blocks or is lost. From cluster version 4.
     Drained(ServerId),
+    /// Keeps lost servers from serving again, because an operator decides their blocks. From cluster version 4.
+    Fence(Vec<ServerId>),
+    /// Lets such a server serve again. From cluster version 4.
+    Readmit(ServerId),
 }
 
 impl DirectoryCall {
@@ -314,6 +318,8 @@ wire_enum!(DirectoryCall, 1, "directory call" {
     26 => CreatePlain { spec, owner, creator, hosts },
     27 => Coordinate(server),
     28 => Drained(server),
+    29 => Fence(servers),
+    30 => Readmit(server),
 });
 
 wire_enum!(DirectoryReply, 1, "directory reply" {

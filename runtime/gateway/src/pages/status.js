@@ -41,6 +41,7 @@ import { byId, element, load } from "./page.js";
  * @property {string[]} overdue_locks
  * @property {string[]} timer_problems
  * @property {boolean} state_lost
+ * @property {boolean} fenced
  *
  * @typedef {{program: string, host: string, cluster: {hosts: Host[], servers: Server[]}}} Status
  * @typedef {Node | string | false | null | undefined} Content
@@ -110,7 +111,8 @@ function serverState(server) {
   ]);
   const word = server.blocked && server.state === "available" ? "blocked" : server.state.replace("_", " ");
   const loss = server.state_lost && "It was not durable, and has lost its state. Delete it with `kernel delete`.";
-  const problems = [loss, server.blocked, ...server.overdue_locks, ...server.timer_problems, ...notes];
+  const fence = server.fenced && "It is fenced, because its atomic blocks were decided without it. See `kernel readmit`.";
+  const problems = [loss, fence, server.blocked, ...server.overdue_locks, ...server.timer_problems, ...notes];
   return [span(word === "available" ? "good" : "bad", word), ...problems.map((note) => note && small("weak", note))];
 }
 

@@ -7,7 +7,7 @@
 
 use super::file::VerifiedBackup;
 use super::manifest::Manifest;
-use super::selection::missing_partitions;
+use super::selection::{missing_partitions, title};
 use super::series::listing;
 use super::{Failed, OldTokens, Source, blobs, byzantine, counted, print_remarks};
 use crate::directory::{Catalogue, Entry};
@@ -256,6 +256,13 @@ impl<'a> Restoration<'a> {
         let missing = missing_partitions(self.catalogue.entries().map(|it| &**it));
         remarks.extend(missing.iter().map(|it| format!("warning: {it}")));
         remarks.extend(self.orphans.warnings());
+        let fenced = self.catalogue.entries().filter(|it| it.is_fenced());
+        remarks.extend(fenced.map(|it| {
+            format!(
+                "warning: {} is fenced, and takes no calls until you run `kernel readmit`",
+                title(it)
+            )
+        }));
         remarks
     }
 

@@ -1,15 +1,17 @@
-//! `kernel decide`: commits or aborts the prepared atomic blocks of a home that is lost.
+//! `kernel decide` and `kernel readmit`: the prepared atomic blocks of a home that is lost.
 //!
 //! All participants of a block get the same decision. They are asked first, and the operator decides only
-//! the blocks whose outcome none of them knows.
+//! the blocks whose outcome none of them knows. The home may have decided those otherwise, so the command
+//! first fences it, and reserves their locks against its late messages. It then asks again.
 
 use super::CommandError;
-use crate::commands::polling::{call_server, status_of};
+use crate::commands::polling::{call_server, matching, status_of};
 use crate::commands::rollback::Confirmation;
 use cmsl_base::identity::ServerId;
 use cmsl_base::wire::Wire;
 use cmsl_client::Connector;
-use cmsl_client::call::atomic::{Floor, Knowledge, STEP, Step, StepResult, arguments_of};
+use cmsl_client::call::atomic::{BlockId, Knowledge, STEP, Step, StepResult, arguments_of};
+use cmsl_client::call::directory::DirectoryCall;
 use cmsl_client::contact::Contact;
 use cmsl_net::status::{Availability, ClusterStatus};
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,14 +25,21 @@ pub struct Decision {
     pub confirmation: Confirmation,
 }
 
-/// The state of a block in each of its available participants.
-type Block = BTreeMap<ServerId, Knowledge>;
+#[derive(Default)]
+struct Block {
+    /// Its state in each available participant.
+    known: BTreeMap<ServerId, Knowledge>,
+    /// The participants that exist, but cannot be asked.
+    unavailable: Vec<ServerId>,
+}
 
-/// Returns whether the home can only have committed a block, or only have aborted it.
-fn known_outcome(block: &Block) -> Option<bool> {
-    let has = |knowledge| block.values().any(|it| *it == knowledge);
-    let is_committed = has(Knowledge::Committed);
-    (is_committed || has(Knowledge::Nothing)).then_some(is_committed)
+impl Block {
+    /// Returns whether the home can only have committed the block, or only have aborted it.
+    fn known_outcome(&self) -> Option<bool> {
+        let has = |knowledge| self.known.values().any(|it| *it == knowledge);
+        let is_committed = has(Knowledge::Committed);
+        (is_committed || has(Knowledge::Nothing)).then_some(is_committed)
+    }
 }
 
 struct Inquiry<'a> {
@@ -38,8 +47,9 @@ struct Inquiry<'a> {
     connector: Connector,
     status: ClusterStatus,
     home: ServerId,
-    /// The participants that exist, but cannot be asked.
-    unavailable: BTreeSet<ServerId>,
+    is_confirmed: bool,
+    /// The unavailable servers of the blocks that the operator decides.
+    fenced: BTreeSet<ServerId>,
 }
 
 impl Inquiry<'_> {
@@ -59,62 +69,110 @@ impl Inquiry<'_> {
         (self.status.server(server)).is_some_and(|it| it.availability != Availability::Unavailable)
     }
 
-    fn knowledge(&self, server: ServerId, numbers: &[u64]) -> Result<Vec<Knowledge>, CommandError> {
-        let blocks = numbers.iter().map(|it| (self.home, *it)).collect();
-        match self.ask(server, &Step::Inquire(blocks))? {
+    fn ids(&self, numbers: &[u64]) -> Vec<BlockId> {
+        numbers.iter().map(|it| (self.home, *it)).collect()
+    }
+
+    fn knowledge(&self, server: ServerId, step: &Step) -> Result<Vec<Knowledge>, CommandError> {
+        match self.ask(server, step)? {
             StepResult::Known(knowledge) => Ok(knowledge),
             other => Err(unexpected(server, &other)),
         }
     }
 
+    /// Sends each available participant one step about its blocks, and notes the answers.
+    fn survey(
+        &self,
+        blocks: &mut BTreeMap<u64, Block>,
+        step: fn(Vec<BlockId>) -> Step,
+    ) -> Result<(), CommandError> {
+        let mut asked = BTreeMap::<ServerId, Vec<u64>>::new();
+        for (number, block) in &*blocks {
+            for server in block.known.keys() {
+                asked.entry(*server).or_default().push(*number);
+            }
+        }
+        for (server, numbers) in asked {
+            let answers = self.knowledge(server, &step(self.ids(&numbers)))?;
+            for (knowledge, number) in answers.into_iter().zip(numbers) {
+                blocks
+                    .entry(number)
+                    .or_default()
+                    .known
+                    .insert(server, knowledge);
+            }
+        }
+        Ok(())
+    }
+
     /// Returns the first blocks that hold overdue locks in a server, except those that the home will finish.
-    fn overdue(&mut self, holder: ServerId) -> Result<BTreeMap<u64, Block>, CommandError> {
+    fn overdue(&self, holder: ServerId) -> Result<BTreeMap<u64, Block>, CommandError> {
         let mut overdue = match self.ask(holder, &Step::ListOverdue(self.home))? {
             StepResult::Overdue(blocks) => BTreeMap::from_iter(blocks),
             other => return Err(unexpected(holder, &other)),
         };
         if self.is_available(self.home) {
             let numbers = Vec::from_iter(overdue.keys().copied());
-            let known = self
-                .knowledge(self.home, &numbers)?
+            let known = self.knowledge(self.home, &Step::Inquire(self.ids(&numbers)))?;
+            let recorded = known
                 .into_iter()
-                .zip(numbers);
-            for (_, number) in known.filter(|it| it.0 == Knowledge::Recorded) {
-                overdue.remove(&number);
-            }
-        }
-        let mut asked = BTreeMap::<ServerId, Vec<u64>>::new();
-        for (number, others) in overdue {
-            for server in others.into_iter().chain([holder]) {
-                asked.entry(server).or_default().push(number);
-            }
+                .zip(numbers)
+                .filter(|it| it.0 == Knowledge::Recorded);
+            let recorded = Vec::from_iter(recorded.map(|it| it.1));
+            overdue.retain(|number, _| recorded.binary_search(number).is_err());
+            // An interrupted command may have reserved them before the home was readmitted.
+            self.ask(holder, &Step::Reserve(self.ids(&recorded), false))?;
         }
         let mut blocks = BTreeMap::<u64, Block>::new();
-        for (server, numbers) in asked {
-            if self.is_available(server) {
-                for (knowledge, number) in
-                    self.knowledge(server, &numbers)?.into_iter().zip(numbers)
-                {
-                    blocks.entry(number).or_default().insert(server, knowledge);
+        for (number, others) in overdue {
+            let block = blocks.entry(number).or_default();
+            for server in others.into_iter().chain([holder]) {
+                if self.is_available(server) {
+                    block.known.insert(server, Knowledge::Prepared);
+                } else if self.status.server(server).is_some() {
+                    block.unavailable.push(server);
                 }
-            } else if self.status.server(server).is_some() {
-                self.unavailable.insert(server);
             }
         }
+        self.survey(&mut blocks, Step::Inquire)?;
         Ok(blocks)
     }
 
-    /// Also tells the participants without a lock, so that they ignore a late `Prepare`.
+    /// Makes sure that nobody but the operator can finish the blocks whose outcome is unknown, and that no
+    /// server which may have finished them otherwise can serve again.
+    fn take_over(&mut self, blocks: &mut BTreeMap<u64, Block>) -> Result<(), CommandError> {
+        let mut unknown =
+            BTreeMap::from_iter(blocks.extract_if(.., |_, it| it.known_outcome().is_none()));
+        let is_lost = self.status.server(self.home).is_some() && !self.is_available(self.home);
+        let home = is_lost.then_some(&self.home);
+        let lost = unknown
+            .values()
+            .flat_map(|it| it.unavailable.iter().chain(home));
+        let lost = Vec::from_iter(lost.copied().filter(|it| self.fenced.insert(*it)));
+        if self.is_confirmed {
+            if !lost.is_empty() {
+                let call = DirectoryCall::Fence(lost);
+                (self.connector.with(|client| client.tell_directory(&call)))
+                    .map_err(CommandError::Call)?;
+            }
+            self.survey(&mut unknown, |blocks| Step::Reserve(blocks, true))?;
+        }
+        blocks.append(&mut unknown);
+        Ok(())
+    }
+
     fn finish(&self, number: u64, block: &Block, commits: bool) -> Result<(), CommandError> {
-        let step = Step::Finish {
+        let step = Step::Impose {
             block: (self.home, number),
-            floor: Floor::default(),
             commits,
         };
-        block
-            .keys()
-            .try_for_each(|server| self.ask(*server, &step).map(drop))
+        let mut holders = block.known.iter().filter(|it| *it.1 == Knowledge::Prepared);
+        holders.try_for_each(|(server, _)| self.ask(*server, &step).map(drop))
     }
+}
+
+fn listed(servers: impl IntoIterator<Item = ServerId>) -> String {
+    Vec::from_iter(servers.into_iter().map(|it| it.to_string())).join(", ")
 }
 
 fn unexpected(server: ServerId, result: &StepResult) -> CommandError {
@@ -151,20 +209,21 @@ pub fn decide(cluster: &Contact, decision: Decision) -> Result<String, CommandEr
         connector: cluster.connector(),
         status,
         home,
-        unavailable: BTreeSet::new(),
+        is_confirmed,
+        fenced: BTreeSet::new(),
     };
     let mut outcomes = BTreeMap::new();
     for holder in holders {
         if !inquiry.is_available(holder) {
-            inquiry.unavailable.insert(holder);
             continue;
         }
         loop {
-            let blocks = inquiry.overdue(holder)?;
+            let mut blocks = inquiry.overdue(holder)?;
+            inquiry.take_over(&mut blocks)?;
             for (&number, block) in &blocks {
                 let outcome = *outcomes
                     .entry(number)
-                    .or_insert_with(|| known_outcome(block));
+                    .or_insert_with(|| block.known_outcome());
                 if is_confirmed {
                     inquiry.finish(number, block, outcome.unwrap_or(decision.commits))?;
                 }
@@ -174,8 +233,6 @@ pub fn decide(cluster: &Contact, decision: Decision) -> Result<String, CommandEr
             }
         }
     }
-    let unavailable =
-        Vec::from_iter(inquiry.unavailable.iter().map(ToString::to_string)).join(", ");
     if outcomes.is_empty() {
         return Err(CommandError::Refused(match inquiry.is_available(home) {
             true => format!("{home} is available, and is still finishing its blocks"),
@@ -192,9 +249,11 @@ pub fn decide(cluster: &Contact, decision: Decision) -> Result<String, CommandEr
         count(Some(false)),
         count(None)
     );
-    if !unavailable.is_empty() {
+    if !inquiry.fenced.is_empty() {
         report += &format!(
-            "\nUnavailable participants, which may have ended these blocks otherwise: {unavailable}"
+            "\nThese servers may have ended those blocks otherwise, so they {} fenced and take no calls if they return: {}",
+            if is_confirmed { "are" } else { "will be" },
+            listed(inquiry.fenced)
         );
     }
     match is_confirmed {
@@ -205,6 +264,43 @@ pub fn decide(cluster: &Contact, decision: Decision) -> Result<String, CommandEr
     }
 }
 
+/// Lets a fenced server, or the fenced partitions of a keyed server, serve again.
+///
+/// # Errors
+/// Fails if there is no such server, the directory is unavailable, or the confirmation is missing.
+pub fn readmit(
+    cluster: &Contact,
+    name: &str,
+    confirmation: Confirmation,
+) -> Result<String, CommandError> {
+    let status = status_of(cluster, &cluster.access())?;
+    let views = matching(&status, name)?.into_iter();
+    let fenced = Vec::from_iter(
+        views
+            .filter(|it| status.is_fenced(it))
+            .map(|it| it.about.server),
+    );
+    if fenced.is_empty() {
+        return Err(CommandError::Refused(format!("{name} is not fenced")));
+    }
+    let servers = listed(fenced.iter().copied());
+    if confirmation == Confirmation::Missing {
+        return Err(CommandError::Refused(format!(
+            "`kernel decide` has ended atomic blocks without {servers}, where they may have ended otherwise. \
+             Such a block has taken effect only in part. Nothing was changed. Repeat the command with --yes to \
+             accept this, and then check the data."
+        )));
+    }
+    for server in fenced {
+        let call = DirectoryCall::Readmit(server);
+        let told = cluster
+            .connector()
+            .with(|client| client.tell_directory(&call));
+        told.map_err(CommandError::Call)?;
+    }
+    Ok(format!("readmitted {servers}"))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -213,7 +309,12 @@ mod tests {
     #[test]
     fn operator_decides_only_blocks_that_all_have_prepared() {
         let outcome = |known: &[Knowledge]| {
-            known_outcome(&(1..).map(ServerId).zip(known.iter().copied()).collect())
+            let known = (1..).map(ServerId).zip(known.iter().copied()).collect();
+            Block {
+                known,
+                ..Block::default()
+            }
+            .known_outcome()
         };
         assert_eq!(outcome(&[Prepared, Prepared]), None);
         assert_eq!(outcome(&[Prepared, Committed]), Some(true));

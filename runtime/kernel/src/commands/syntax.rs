@@ -75,7 +75,7 @@ pub(super) fn kernel() -> Command {
         .arg(with_parent())
         .subcommands([init(), run(), invite(), join(), remove(), status()])
         .subcommands([backup(), rescue(), verify(), restore(), delete(), probe()])
-        .subcommands([tolerance(), rebalance(), request_ids(), decide()])
+        .subcommands([tolerance(), rebalance(), request_ids(), decide(), readmit()])
         .subcommands([keys(), rotate(), finalize()])
         .subcommand(super::tokens::subcommand())
         .subcommand(super::blob::subcommand())
@@ -411,8 +411,15 @@ fn decide() -> Command {
             .required(true)
             .value_parser(["commit", "abort"]))
         .help("What becomes of the changes that the blocks have made to other servers"),
-        switch("yes", "Decide. Without this, only name the locked servers"),
+        switch("yes", "Decide. Without this, only count the blocks"),
     ])
+}
+
+fn readmit() -> Command {
+    let about = "Let a server that `decide` has fenced take calls again";
+    let form = "BIN kernel readmit SERVER (--data FOLDER | --cluster CLUSTER) [--yes]";
+    let yes = "Accept that some atomic blocks may have taken effect in part";
+    cluster_command("readmit", about, form).args([server(), switch("yes", yes)])
 }
 
 fn keys() -> Command {

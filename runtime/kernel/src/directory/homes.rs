@@ -1,8 +1,11 @@
-//! The deletion of servers that are the homes of atomic blocks.
+//! The deletion and the fencing of servers that are the homes of atomic blocks.
 //!
 //! Only its home knows whether a prepared block has committed. A home therefore registers before it asks any
 //! participant. When it is deleted, it loses its name and its clients at once, but keeps its entry and its
 //! replicas until its blocks are finished.
+//!
+//! If an operator decides the blocks of a lost home, the home may have decided otherwise. It is therefore
+//! *fenced*: if it returns, it keeps its state, but serves nobody.
 
 use super::{Change, Directory, Entry};
 use cmsl_base::identity::ServerId;
@@ -18,9 +21,11 @@ pub enum Coordination {
     Draining,
     /// It is deleted, and waits for other partitions to finish theirs.
     Drained,
+    /// An operator has decided its blocks without it. It may also be one of their participants.
+    Fenced,
 }
 
-wire_enum!(Coordination, 1, "coordination of blocks" { 0 => Active, 1 => Draining, 2 => Drained, });
+wire_enum!(Coordination, 1, "coordination of blocks" { 0 => Active, 1 => Draining, 2 => Drained, 3 => Fenced, });
 
 impl Entry {
     pub(crate) fn takes_blocks(&self) -> bool {
@@ -32,8 +37,21 @@ impl Entry {
     /// Whether the server exists only to finish atomic blocks.
     #[must_use]
     pub fn is_deleted(&self) -> bool {
-        self.coordination
-            .is_some_and(|it| it != Coordination::Active)
+        matches!(
+            self.coordination,
+            Some(Coordination::Draining | Coordination::Drained)
+        )
+    }
+
+    pub(crate) fn is_fenced(&self) -> bool {
+        self.coordination == Some(Coordination::Fenced)
+    }
+
+    fn with_coordination(&self, coordination: Coordination) -> Self {
+        Self {
+            coordination: Some(coordination),
+            ..self.clone()
+        }
     }
 }
 
@@ -43,12 +61,28 @@ impl Directory {
             .live
             .entry(server)
             .filter(|it| it.coordination.is_none())?;
-        entry.takes_blocks().then(|| {
-            Change::of_entry(Entry {
-                coordination: Some(Coordination::Active),
-                ..Entry::clone(entry)
-            })
-        })
+        (entry.takes_blocks())
+            .then(|| Change::of_entry(entry.with_coordination(Coordination::Active)))
+    }
+
+    /// Servers that are being deleted need no fence, because no client reaches them.
+    pub(super) fn fence(&self, servers: &[ServerId]) -> Change {
+        let entries = servers.iter().filter_map(|it| self.live.entry(*it));
+        let fenced = entries.filter(|it| it.takes_blocks() && !it.is_deleted());
+        let begin = fenced.map(|it| Arc::new(it.with_coordination(Coordination::Fenced)));
+        let begin = Vec::from_iter(begin);
+        Change {
+            end: begin.iter().map(|it| it.id).collect(),
+            begin,
+            ..Change::default()
+        }
+    }
+
+    pub(super) fn readmit(&self, server: ServerId) -> Option<Change> {
+        let entry = self.live.entry(server).filter(|it| it.is_fenced())?;
+        Some(Change::of_entry(
+            entry.with_coordination(Coordination::Active),
+        ))
     }
 
     /// Deletes servers, with all their partitions. The home `drained` has no more blocks.

@@ -6,10 +6,17 @@ use crate::fatal::Fatal;
 use crate::replica::BlockMessage;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{HostId, ServerId};
-use cmsl_client::call::atomic::{Message, Step, StepResult};
+use cmsl_client::call::atomic::{Message, Prepare, Step, StepResult};
 use cmsl_client::message::ToPeer;
 
 impl Host {
+    /// Whether clients must not reach the local replica of a server, because it is or may be fenced.
+    pub(super) fn is_fenced(&self, server: ServerId) -> bool {
+        self.replicas.get(&server).is_some_and(|it| {
+            it.entry.is_fenced() || (self.may_miss_fences() && it.entry.takes_blocks())
+        })
+    }
+
     /// Sends a message of the local replica of `sender`.
     pub(super) fn send_block_message(
         &mut self,
@@ -120,6 +127,13 @@ impl Host {
         now: Time,
         effects: &mut Vec<Effect>,
     ) -> Result<(), Fatal> {
+        // The host of a fenced home may not know yet.
+        if let Message::Ask(Step::Prepare(Prepare { block, .. }) | Step::Finish { block, .. }, _) =
+            &message
+            && (self.shared().committed.entry(block.0)).is_some_and(|it| it.is_fenced())
+        {
+            return Ok(());
+        }
         let mut forwarded = None;
         self.visit(server, now, effects, |replica, cx| {
             let unheard = replica.hear_of_block(message, Some(from), cx.now);

@@ -316,7 +316,11 @@ impl Host {
         // far ahead.
         let is_early = !self.time.clocks.are_known() && request.server != ServerId::DIRECTORY;
         let awaits_version = is_of_block(method) && self.may_soon_have(KEYED_VERSION);
-        if is_early || awaits_version || self.drains(request.server, is_under_way) {
+        if is_early
+            || awaits_version
+            || self.is_fenced(request.server)
+            || self.drains(request.server, is_under_way)
+        {
             return Some(ToClient::Redirect {
                 request,
                 leader: None,
@@ -417,6 +421,14 @@ impl Host {
         }
         for entry in self.shared().committed.keyed_servers().flatten() {
             all.entry(entry.id).or_default().partition = entry.partition_status();
+        }
+        for entry in self
+            .shared()
+            .committed
+            .entries()
+            .filter(|it| it.is_fenced())
+        {
+            all.entry(entry.id).or_default().is_fenced = true;
         }
         all.into_iter().collect()
     }

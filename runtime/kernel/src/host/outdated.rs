@@ -18,9 +18,12 @@ use cmsl_base::wire::Wire;
 use cmsl_client::call::directory::DirectoryCall;
 use cmsl_protocol::Input;
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 /// Set in the id of a marker. The ids of servers count up from 1.
 const MARKER: u64 = 1 << 63;
+/// Time for which a host that has just started waits to learn which servers are fenced.
+const FENCES_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Default)]
 pub(super) struct Outdated {
@@ -28,6 +31,8 @@ pub(super) struct Outdated {
     marker: Option<(ServerId, Time)>,
     /// Whether a marker has arrived since this host started.
     has_caught_up: bool,
+    /// Whether a server that may be part of atomic blocks has been opened from its folder.
+    may_be_fenced: bool,
     /// The servers whose local folders appear to be unneeded.
     unneeded: BTreeSet<ServerId>,
     /// Those of `unneeded` whose replicas have been closed since before the marker was sent.
@@ -40,6 +45,19 @@ impl Host {
     /// Whether the catalogue has everything that was committed before this host started.
     pub(super) fn is_up_to_date(&self) -> bool {
         self.outdated.has_caught_up || self.peers.len() == 1
+    }
+
+    pub(super) fn note_opening(&mut self, entry: &Entry, stored: &Stored) {
+        self.outdated.may_be_fenced |= entry.takes_blocks() && !stored.is_empty();
+    }
+
+    /// Whether an operator may have fenced a local server while this host was down.
+    pub(super) fn may_miss_fences(&self) -> bool {
+        let has_homes = || (self.shared().committed.entries()).any(|it| it.coordination.is_some());
+        self.outdated.may_be_fenced
+            && self.seen.now.since(self.started) < FENCES_TIMEOUT
+            && !self.is_up_to_date()
+            && has_homes()
     }
 
     /// Handles a change of a server in the catalogue. A marker comes after the changes before it.
@@ -140,7 +158,7 @@ impl Host {
                 && !status.votes
                 && status.replica_ids == [status.replica_id]
         });
-        let mut must_catch_up = false;
+        let mut must_catch_up = self.may_miss_fences();
         for entry in Vec::from_iter(alone.map(|it| std::sync::Arc::clone(&it.entry))) {
             let (mut hosts, is_complete) = match entry.id {
                 ServerId::DIRECTORY => (self.host_ids().collect(), true),

@@ -82,6 +82,9 @@ impl Replica {
         from: Option<HostId>,
         now: Time,
     ) -> Option<Message> {
+        if self.entry.is_fenced() {
+            return None;
+        }
         if !self.attends() || !self.entry.takes_blocks() {
             return Some(message);
         }
@@ -151,7 +154,7 @@ impl Replica {
                     },
                     asker,
                 )),
-                Some(_),
+                Some(StepResult::Done),
             ) => (
                 home,
                 Message::Finished {
@@ -177,7 +180,7 @@ impl Replica {
         if self.blocks.is_none() && !self.has_block_work() {
             return Ok(());
         }
-        if !self.attends() {
+        if !self.attends() || self.entry.is_fenced() {
             self.blocks = None;
             return Ok(());
         }

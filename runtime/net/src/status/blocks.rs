@@ -11,6 +11,15 @@ impl ClusterStatus {
         health.cloned().unwrap_or_default()
     }
 
+    /// Whether a server serves nobody, because an operator has decided its blocks without it.
+    #[must_use]
+    pub fn is_fenced(&self, view: &ServerView) -> bool {
+        let knows = |host| (self.health(host, view.about.server)).is_some_and(|it| it.is_fenced);
+        self.byzantine.is_none()
+            && view.availability == Availability::Unavailable
+            && self.answered.iter().any(|(host, _)| knows(*host))
+    }
+
     /// Describes the locks of a server that their homes do not release.
     #[must_use]
     pub fn overdue_locks(&self, view: &ServerView) -> Vec<String> {

@@ -50,6 +50,8 @@ pub struct Health {
     pub prepared_blocks: u64,
     /// The homes of the blocks whose locks are overdue.
     pub overdue_homes: Vec<ServerId>,
+    /// Whether `kernel decide` has fenced the server. A host without a replica reports this too.
+    pub is_fenced: bool,
 }
 
 impl Health {
@@ -62,7 +64,7 @@ impl Health {
     }
 }
 
-wire_struct!(Health, 10, { timer_failures as Varint, suspended_timers as Varint, timer_problems, deadlocks as Varint, woken_call, is_state_lost, called, is_cancelling, uncancellable_callers, may_have_finished, is_promoted, partition, keys as Varint, open_blocks as Varint, prepared_blocks as Varint, overdue_homes });
+wire_struct!(Health, 10, { timer_failures as Varint, suspended_timers as Varint, timer_problems, deadlocks as Varint, woken_call, is_state_lost, called, is_cancelling, uncancellable_callers, may_have_finished, is_promoted, partition, keys as Varint, open_blocks as Varint, prepared_blocks as Varint, overdue_homes, is_fenced });
 
 impl ClusterStatus {
     /// Whether this is a plain server in a Byzantine cluster. It runs on one host, which is trusted with it.

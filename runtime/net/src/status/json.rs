@@ -140,6 +140,7 @@ impl ClusterStatus {
             ("overdue_locks", Json::array(self.overdue_locks(server))),
             ("timer_problems", Json::array(self.timer_problems(server))),
             ("state_lost", self.is_state_lost(server).into()),
+            ("fenced", self.is_fenced(server).into()),
             ("partition", self.partition(server).map(partition).into()),
         ])
     }

@@ -37,6 +37,12 @@ impl ClusterStatus {
             }
             super::stores::judge(view, &reports);
         }
+        let health = newest.health.iter().flatten();
+        for (server, _) in health.filter(|(_, it)| it.is_fenced) {
+            for view in servers.iter_mut().filter(|it| it.about.server == *server) {
+                (view.availability, view.effective_tolerance) = (Availability::Unavailable, 0);
+            }
+        }
         let mut status = Self {
             hosts,
             servers,

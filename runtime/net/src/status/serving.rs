@@ -73,7 +73,9 @@ impl ClusterStatus {
                     .any(|(_, it)| it.versions.active >= CONTAINMENT_VERSION);
             let rejoins = hosts.len() > 1
                 && (server.about.protocol.quorum() != Quorum::Majority || is_replaced);
-            hosts.contains(&host) && (*durable || (rejoins && !self.is_state_lost(server)))
+            hosts.contains(&host)
+                && (*durable || (rejoins && !self.is_state_lost(server)))
+                && !self.is_fenced(server)
         };
         if self.byzantine.is_some() && self.servers.is_empty() {
             return Some("too few hosts answer".to_owned());

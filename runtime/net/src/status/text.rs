@@ -185,6 +185,7 @@ fn availability(status: &ClusterStatus, view: &ServerView) -> String {
     let outdated = status.names(outdated.unwrap_or_default());
     match view.availability {
         _ if status.is_state_lost(view) => "lost its state (see `kernel delete`)".to_owned(),
+        _ if status.is_fenced(view) => "fenced (see `kernel readmit`)".to_owned(),
         Availability::Unavailable if !outdated.is_empty() => {
             format!("unavailable; restart {outdated} with the configured build")
         }

@@ -46,6 +46,8 @@ pub struct Lock {
     pub(crate) timers: Vec<Change>,
     /// The reply that the vote carries.
     pub(crate) returned: Option<Vec<u8>>,
+    /// Whether an operator is deciding the block, so that the decision of its home no longer counts.
+    pub(crate) is_reserved: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -67,7 +69,7 @@ wire_enum!(Progress, 1, "progress of a block" {
     0 => Undecided { begin, request },
     1 => Decided { commits, participants },
 });
-wire_struct!(Lock, 8, { block, others, age, since, keys, timers as Timers, returned });
+wire_struct!(Lock, 8, { block, others, age, since, keys, timers as Timers, returned, is_reserved });
 
 /// The form of a lock's changes. It admits no change that contains others, so decoding cannot recurse.
 struct Timers;
@@ -374,6 +376,7 @@ mod tests {
             keys: Vec::new(),
             timers: vec![Change::Set(Arc::new(timer))],
             returned: None,
+            is_reserved: false,
         }));
         agenda.apply(&Change::Rewind(10));
         assert_eq!(agenda.lock_of((HOME, 1)).unwrap().since, 10);

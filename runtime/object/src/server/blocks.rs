@@ -5,6 +5,7 @@
 //! participants hold locks.
 
 mod certify;
+mod inquiry;
 
 use super::Replica;
 use super::repetitions::Expected;
@@ -17,19 +18,14 @@ use certify::conflict;
 use cmsl_base::wire::{Reader, Wire};
 use cmsl_client::call::RESULT;
 use cmsl_client::call::atomic::{
-    Age, BEGIN, Begin, BlockId, Knowledge, NEEDS_REFRESH, NOT_STORED, Part, Prepare, STEP, Step,
-    StepResult, Tried, read_arguments,
+    Age, BEGIN, Begin, BlockId, NEEDS_REFRESH, NOT_STORED, Part, Prepare, STEP, Step, StepResult,
+    Tried, read_arguments,
 };
 use cmsl_client::call::queued::{QUEUE_IS_FULL, Standing};
 use std::sync::Arc;
 
 /// The message for a block whose home is being deleted.
 const CLOSED: &str = "the server has been deleted";
-
-/// The age in nanoseconds from which an operator may decide a block.
-const OVERDUE_AFTER: i64 = 4_000_000_000;
-/// Maximum number of blocks in one answer to an operator.
-const OVERDUE_MAX: usize = 1024;
 
 /// Stands for a lock while a call waits for the decisions of its own server.
 const DECISIONS: u64 = u64::MAX;
@@ -309,33 +305,23 @@ impl Replica {
                 floor,
                 commits,
             } => {
+                if agenda.lock_of(block).is_some_and(|it| it.is_reserved) {
+                    self.heap_mut().push_empty_record();
+                    return (Vec::new(), StepResult::No(Vec::new()));
+                }
                 if agenda.floor_of(block.0) < floor.number {
                     self.change_blocks(BlockChange::Floor(block.0, floor));
                 }
-                // Waiting calls must see the block before a later call changes its keys again.
-                if commits && !self.may_wait_for_lock(environment) {
-                    let keys = agenda.lock_of(block).into_iter().flat_map(|it| &it.keys);
-                    changed.extend(keys.map(|it| Queue::of_token(*it)));
-                }
-                return (self.finish_block(block, commits), StepResult::Done);
+                return self.finish_block(block, commits, changed, environment);
             }
-            Step::ListOverdue(home) => {
-                // A younger lock shows that the home is at work.
-                let overdue = environment.now.saturating_sub(OVERDUE_AFTER);
-                let locks = agenda
-                    .locks()
-                    .filter(|it| it.block.0 == home && it.since <= overdue);
-                let blocks = locks
-                    .take(OVERDUE_MAX)
-                    .map(|it| (it.block.1, it.others.clone()));
-                StepResult::Overdue(blocks.collect())
+            Step::Impose { block, commits } => {
+                return self.finish_block(block, commits, changed, environment);
             }
-            Step::Inquire(blocks) => {
-                let knowledge = |block @ (home, number): BlockId| match agenda.record(number) {
-                    Some(_) if home == environment.server => Knowledge::Recorded,
-                    _ => agenda.knowledge_of(block),
-                };
-                StepResult::Known(blocks.into_iter().map(knowledge).collect())
+            Step::ListOverdue(home) => self.list_overdue(home, environment),
+            Step::Inquire(blocks) => self.inquire(&blocks, environment),
+            Step::Reserve(blocks, is_reserved) => {
+                self.reserve_locks(&blocks, is_reserved);
+                self.inquire(&blocks, environment)
             }
             Step::Decide {
                 number,
@@ -394,20 +380,31 @@ impl Replica {
             keys: keys.iter().map(|it| it.token()).collect(),
             timers: self.postpone_timers(&executed),
             returned: returned.clone(),
+            is_reserved: false,
         };
         let delta = self.keep_calls(&mut executed);
         self.change_blocks(BlockChange::Lock(Arc::new(lock)));
         Ok((delta, StepResult::Yes(returned)))
     }
 
-    fn finish_block(&mut self, block: BlockId, commits: bool) -> Vec<u8> {
+    fn finish_block(
+        &mut self,
+        block: BlockId,
+        commits: bool,
+        changed: &mut Vec<Queue>,
+        environment: &Environment,
+    ) -> (Vec<u8>, StepResult) {
         let lock = self.agendas.live().and_then(|it| it.lock_of(block));
         let keys = lock.iter().flat_map(|it| &it.keys);
+        // Waiting calls must see the block before a later call changes its keys again.
+        if commits && !self.may_wait_for_lock(environment) {
+            changed.extend(keys.clone().map(|it| Queue::of_token(*it)));
+        }
         self.lock_events.released.extend(keys);
         self.change_blocks(BlockChange::Finish(block, commits));
         let delta = self.heap_mut().release_images(block, !commits);
         self.check_transaction(&delta);
-        delta
+        (delta, StepResult::Done)
     }
 
     /// Returns the delta if the block commits. Otherwise it pushes no undo record.

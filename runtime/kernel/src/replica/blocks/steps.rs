@@ -30,7 +30,11 @@ fn key_of(step: &Step) -> Key {
         Step::Decide { number, .. } => Key::Decide(*number),
         Step::Abort { number, .. } => Key::Abort(*number),
         Step::Forget(numbers) => Key::Other(numbers.last().copied()),
-        Step::Close | Step::ListOverdue(_) | Step::Inquire(_) => Key::Other(None),
+        Step::Close
+        | Step::ListOverdue(_)
+        | Step::Inquire(_)
+        | Step::Reserve(..)
+        | Step::Impose { .. } => Key::Other(None),
     }
 }
 
