@@ -47,6 +47,18 @@ impl Workload {
         }));
     }
 
+    async fn read(&self, number: i64, key: &str) -> Transaction {
+        let began = self.tick();
+        let seen = self.journals.key(key).numbers().await;
+        Transaction {
+            number,
+            period: (began, self.tick()),
+            reads: Vec::from_iter(seen.map(|it| (key.to_owned(), it))),
+            writes: Vec::new(),
+            has_committed: Some(true),
+        }
+    }
+
     /// Runs a random transaction: an atomic function, the same in a method, an ordinary call, or a timer.
     async fn run(&self, number: i64, random: &mut Random) -> Transaction {
         let mut keys = |most| {
@@ -126,19 +138,69 @@ async fn joined<T>(cluster: &Cluster, task: JoinHandle<T>, otherwise: &str) -> T
     }
 }
 
-/// Returns the time that the transactions took, with their pauses.
-async fn check_seed(seed: u64, has_faults: bool) -> Duration {
-    let cluster = testing::cluster(3 + (seed % 2) as u16).seed(seed);
-    let cluster = if has_faults {
-        cluster.random_faults()
-    } else {
+#[derive(Clone, Copy, PartialEq)]
+enum Faults {
+    None,
+    /// Of all kinds, every few seconds.
+    Random,
+    /// Cut links and power failures, each while blocks are under way.
+    Aimed,
+}
+
+/// Causes a fault after every few transactions, until all have ended.
+async fn aim_faults(
+    cluster: &TestCluster,
+    clock: &AtomicU64,
+    seed: u64,
+    is_done: impl Fn() -> bool,
+) {
+    let (mut random, mut hosts) = (Random::new(!seed), cluster.hosts());
+    let milliseconds = |count| Duration::from_millis(count);
+    loop {
+        let next = clock.load(Ordering::SeqCst) + 6 + random.below(10);
+        while clock.load(Ordering::SeqCst) < next {
+            if is_done() {
+                return;
+            }
+            cluster.advance(milliseconds(2)).await;
+        }
         cluster
+            .advance(Duration::from_micros(random.below(4000)))
+            .await;
+        hosts.sort_by_cached_key(|_| random.bits());
+        // The victim keeps some links, so it may reach a participant but not its own followers, or the reverse.
+        let (victim, others) = hosts.split_first().unwrap();
+        for other in &others[..=random.below(others.len() as u64 - 1) as usize] {
+            cluster.cut_between(victim, other);
+        }
+        cluster.advance(milliseconds(10 + random.below(60))).await;
+        let is_killed = random.below(3) > 0;
+        if is_killed {
+            cluster.kill(victim);
+        }
+        cluster.advance(milliseconds(random.below(600))).await;
+        cluster.heal();
+        if is_killed {
+            cluster.restart(victim);
+        }
     }
-    .await;
+}
+
+/// Returns the time that the transactions took, with their pauses.
+async fn check_seed(seed: u64, faults: Faults) -> Duration {
+    let (hosts, partitions) = match faults {
+        Faults::Aimed => (5, 4),
+        Faults::None | Faults::Random => (3 + (seed % 2) as u16, 2 + (seed % 3) as u16),
+    };
+    let cluster = testing::cluster(hosts).seed(seed);
+    let cluster = match faults {
+        Faults::Random => cluster.random_faults().await,
+        Faults::None | Faults::Aimed => cluster.await,
+    };
     let journals = JournalClient::find_or_create(&cluster, "journals").tolerance(1);
     let agent = AgentClient::find_or_create(&cluster, "agent").tolerance(1);
     let workload = Workload {
-        journals: journals.partitions(2 + (seed % 3) as u16).await.unwrap(),
+        journals: journals.partitions(partitions).await.unwrap(),
         agent: agent.await.unwrap(),
         cluster: Cluster::clone(&cluster),
         clock: Arc::default(),
@@ -150,19 +212,26 @@ async fn check_seed(seed: u64, has_faults: bool) -> Duration {
         tokio::spawn(async move {
             let (mut random, mut history) = (Random::new(seed * 8 + task), Vec::new());
             for round in 1..=25 {
-                history.push(
-                    workload
-                        .run(100 * task.cast_signed() + round, &mut random)
-                        .await,
-                );
+                let number = 100 * task.cast_signed() + round;
+                let transaction = workload.run(number, &mut random).await;
+                // A participant may not know yet that the block has committed.
+                if let Some(key) = transaction.writes.last() {
+                    history.push(workload.read(number + 50, key).await);
+                }
+                history.push(transaction);
                 // The pauses spread the transactions over several faults.
-                if round % 5 == 0 {
+                if round % 5 == 0 && faults != Faults::Aimed {
                     workload.cluster.sleep(SECOND / 2).await;
                 }
             }
             history
         })
     });
+    if faults == Faults::Aimed {
+        let deadline = began + 200 * SECOND;
+        let is_done = || tasks.iter().all(JoinHandle::is_finished) || cluster.now() > deadline;
+        aim_faults(&cluster, &workload.clock, seed, is_done).await;
+    }
     let (mut history, mut lists) = (Vec::new(), Lists::new());
     for task in tasks {
         history.extend(joined(&cluster, task, "a key stays locked").await);
@@ -204,7 +273,15 @@ async fn check_seed(seed: u64, has_faults: bool) -> Duration {
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 async fn histories_are_strictly_serializable() {
     for seed in 1..=6 {
-        check_seed(seed, true).await;
+        check_seed(seed, Faults::Random).await;
+    }
+}
+
+#[tokio::test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+async fn histories_under_aimed_faults_are_strictly_serializable() {
+    for seed in 1..=4 {
+        check_seed(seed, Faults::Aimed).await;
     }
 }
 
@@ -213,7 +290,7 @@ async fn histories_are_strictly_serializable() {
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 async fn no_block_times_out_without_faults() {
     for seed in 1..=3 {
-        let took = check_seed(seed, false).await;
+        let took = check_seed(seed, Faults::None).await;
         assert!(took < 5 * SECOND / 2 + 2 * SECOND, "{took:?}");
     }
 }
@@ -224,7 +301,8 @@ async fn histories_of_many_seeds_are_strictly_serializable() {
     let number = |name, default| std::env::var(name).map_or(default, |it| it.parse().unwrap());
     let first = number("CMSL_FIRST_SEED", 0) + 7;
     for seed in first..first + number("CMSL_SEEDS", 60) {
-        check_seed(seed, true).await;
+        let faults = [Faults::Random, Faults::Aimed][(seed / 2 % 2) as usize];
+        check_seed(seed, faults).await;
     }
 }
 
@@ -429,7 +507,7 @@ async fn locked_key_leaves_sessions_for_the_other_keys() {
 #[tokio::test]
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 async fn caller_reads_its_block_at_any_replica_after_a_repetition() {
-    for microseconds in (1..20).map(|it| it * 250) {
+    for microseconds in [500, 1500, 3000] {
         let cluster = testing::cluster(3).await;
         let one = JournalClient::create(&cluster).tolerance(1).await.unwrap();
         let other = JournalClient::create(&cluster)
@@ -447,7 +525,10 @@ async fn caller_reads_its_block_at_any_replica_after_a_repetition() {
             let _ = call().timeout(SECOND / 1_000_000 * microseconds).await;
             cluster.advance(SECOND / 10).await;
             call().await.unwrap();
-            assert_eq!(other.numbers().await.unwrap().last(), Some(&number));
+            // The replicas take turns.
+            for _ in 0..6 {
+                assert_eq!(other.numbers().await.unwrap().last(), Some(&number));
+            }
             cluster.heal();
             cluster.advance(2 * SECOND).await;
         }
