@@ -270,7 +270,7 @@ impl Executive {
 
     /// Returns the committed command at `log_index`, unless it is unknown or has been compacted.
     #[must_use]
-    pub fn committed(&self, log_index: LogIndex) -> Option<&Arc<Command>> {
+    pub fn committed(&self, log_index: LogIndex) -> Option<Arc<Command>> {
         self.log.command(log_index)
     }
 

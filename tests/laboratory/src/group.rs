@@ -103,7 +103,7 @@ impl<S: Service + Default> Group<S> {
                 Output::Committed { log_index: number } => {
                     let protocol = self.replicas[index].protocol.as_ref();
                     let command = protocol.and_then(|protocol| protocol.committed(number));
-                    self.committed[index].extend(command.map(|command| Command::clone(command)));
+                    self.committed[index].extend(command.map(|command| Command::clone(&command)));
                 }
                 Output::Reply { id, reply } => self.answers.push((id, Ok(reply))),
                 Output::Refused { id, why } => self.answers.push((id, Err(why))),

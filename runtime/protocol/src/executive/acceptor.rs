@@ -205,7 +205,7 @@ impl Executive {
         let frontier = self.log.frontier();
         let message = match self.log.command(proposed.log_index) {
             Some(command) if command.id != proposed => Message::Commands {
-                commands: vec![Arc::clone(command)],
+                commands: vec![command],
                 frontier,
             },
             // Either the proposed command is the committed one, or the command at that index has

@@ -1,5 +1,6 @@
 //! The committed log: a contiguous sequence of commands, each the precedent of the next. Recent
-//! commands stay in memory so that peers can request them.
+//! commands stay in memory so that peers can request them. All but the latest are kept in their
+//! encoding, because a small entry takes three times as much memory when it is decoded.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -8,16 +9,56 @@ use super::command::{Command, CommandId};
 use super::message::Frontier;
 use crate::LogIndex;
 use cmsl_base::clock::Time;
+use cmsl_base::wire::Wire;
 
 /// The size of the commands that one step of a compaction frees.
 const COMPACTED_BYTES_MAX: usize = 1 << 20;
+/// The size of the latest commands that stay decoded, beside the last one.
+const DECODED_BYTES_MAX: usize = 64 << 10;
+/// The mean size of its entries from which a command stays decoded, because copying it would save little.
+const LARGE_ENTRY_BYTES: usize = 1024;
+
+#[derive(Debug, Clone)]
+struct Kept {
+    id: CommandId,
+    /// As [`Command::size`] returns it.
+    size: usize,
+    form: Form,
+}
+
+#[derive(Debug, Clone)]
+enum Form {
+    Decoded(Arc<Command>),
+    Encoded(Box<[u8]>),
+}
+
+impl Kept {
+    fn command(&self) -> Arc<Command> {
+        match &self.form {
+            Form::Decoded(command) => Arc::clone(command),
+            Form::Encoded(bytes) => {
+                Arc::new(Command::from_bytes(bytes).expect("a command should survive its encoding"))
+            }
+        }
+    }
+
+    fn encode(&mut self) {
+        if let Form::Decoded(command) = &self.form
+            && self.size < LARGE_ENTRY_BYTES * command.entries.len().max(1)
+        {
+            self.form = Form::Encoded(command.to_bytes().as_slice().into());
+        }
+    }
+}
 
 /// The part of the committed log that has not been compacted.
 #[derive(Debug, Clone)]
 pub struct Log {
     /// The last command that is not in memory.
     base: CommandId,
-    commands: VecDeque<Arc<Command>>,
+    commands: VecDeque<Kept>,
+    /// The number and the size of the latest commands, which have yet to be encoded.
+    latest: (usize, usize),
     /// Size of `commands`, in bytes.
     bytes: usize,
     last: CommandId,
@@ -33,6 +74,7 @@ impl Log {
         Log {
             base,
             commands: VecDeque::new(),
+            latest: (0, 0),
             bytes: 0,
             last: base,
             last_time: time,
@@ -80,14 +122,24 @@ impl Log {
         let size = command.size();
         self.bytes += size;
         self.bytes_since_snapshot += size;
-        self.commands.push_back(command);
+        while self.latest.1 > DECODED_BYTES_MAX {
+            let at = self.commands.len() - self.latest.0;
+            self.commands[at].encode();
+            self.latest = (self.latest.0 - 1, self.latest.1 - self.commands[at].size);
+        }
+        self.latest = (self.latest.0 + 1, self.latest.1 + size);
+        self.commands.push_back(Kept {
+            id: command.id,
+            size,
+            form: Form::Decoded(command),
+        });
     }
 
     /// Returns the command at `log_index`, if it is in memory.
     #[must_use]
-    pub fn command(&self, log_index: LogIndex) -> Option<&Arc<Command>> {
+    pub fn command(&self, log_index: LogIndex) -> Option<Arc<Command>> {
         let at = log_index.0.checked_sub(self.base.log_index.0 + 1)?;
-        self.commands.get(usize::try_from(at).ok()?)
+        Some(self.commands.get(usize::try_from(at).ok()?)?.command())
     }
 
     /// Returns the commands from `first` on, until their total size reaches `bytes_max`. The result
@@ -104,10 +156,10 @@ impl Log {
         commands
             .take_while(|command| {
                 let fits = bytes < bytes_max;
-                bytes += command.size();
+                bytes += command.size;
                 fits
             })
-            .cloned()
+            .map(Kept::command)
             .collect()
     }
 
@@ -143,12 +195,15 @@ impl Log {
     fn drop_first(&mut self, log_index: LogIndex) -> bool {
         let Some(first) = self
             .commands
-            .pop_front_if(|first| first.log_index() <= log_index)
+            .pop_front_if(|first| first.id.log_index <= log_index)
         else {
             return false;
         };
         self.base = first.id;
-        self.bytes -= first.size();
+        self.bytes -= first.size;
+        if self.latest.0 > self.commands.len() {
+            self.latest = (self.commands.len(), self.bytes);
+        }
         true
     }
 
@@ -206,8 +261,22 @@ mod tests {
         assert_eq!(numbers(&log, 3, usize::MAX), [] as [u64; 0]);
         assert_eq!(numbers(&log, 4, usize::MAX), [4, 5]);
         assert_eq!(log.command(LogIndex(3)), None);
-        assert_eq!(log.command(LogIndex(4)), Some(&command(4)));
+        assert_eq!(log.command(LogIndex(4)), Some(command(4)));
         assert_eq!(log.command(LogIndex(6)), None);
+    }
+
+    #[test]
+    fn old_commands_are_kept_in_their_encoding() {
+        let mut log = log();
+        log.trim(LogIndex(2), 0);
+        while log.bytes() < 3 * DECODED_BYTES_MAX {
+            log.push(command(log.next().0));
+        }
+        let decoded = (log.commands.iter()).filter(|it| matches!(it.form, Form::Decoded(_)));
+        let decoded: usize = decoded.map(|it| it.size).sum();
+        assert!(decoded <= DECODED_BYTES_MAX + command(1).size());
+        let all = Vec::from_iter((3..log.next().0).map(command));
+        assert_eq!(log.from(LogIndex(3), usize::MAX), all);
     }
 
     #[test]

@@ -271,10 +271,7 @@ impl Node {
 
     fn commit(&mut self, number: LogIndex) {
         let protocol = self.replica.protocol.as_ref();
-        let Some(command) = protocol
-            .and_then(|protocol| protocol.committed(number))
-            .cloned()
-        else {
+        let Some(command) = protocol.and_then(|protocol| protocol.committed(number)) else {
             self.record_violation(DEPENDENCE, format!("{number} was committed after a gap"));
             return;
         };

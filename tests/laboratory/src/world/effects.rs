@@ -332,10 +332,7 @@ impl World {
             .hosts
             .get(index)
             .and_then(|host| host.replica.protocol.as_ref());
-        let Some(command) = protocol
-            .and_then(|protocol| protocol.committed(number))
-            .cloned()
-        else {
+        let Some(command) = protocol.and_then(|protocol| protocol.committed(number)) else {
             let property = "dependence";
             let what = format!("replica {index} committed index {number} after a gap");
             self.violation = Some(Violation { property, what });
