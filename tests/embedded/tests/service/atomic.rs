@@ -173,16 +173,12 @@ async fn aim_faults(
         for other in &others[..=random.below(others.len() as u64 - 1) as usize] {
             cluster.cut_between(victim, other);
         }
-        cluster.advance(milliseconds(10 + random.below(60))).await;
-        let is_killed = random.below(3) > 0;
-        if is_killed {
-            cluster.kill(victim);
-        }
+        cluster.advance(milliseconds(10 + random.below(100))).await;
+        let killed = &hosts[..[0, 1, hosts.len()][random.below(3) as usize]];
+        killed.iter().for_each(|it| cluster.kill(it));
         cluster.advance(milliseconds(random.below(600))).await;
         cluster.heal();
-        if is_killed {
-            cluster.restart(victim);
-        }
+        killed.iter().for_each(|it| cluster.restart(it));
     }
 }
 
@@ -522,7 +518,13 @@ async fn caller_reads_its_block_at_any_replica_after_a_repetition() {
             }
             cluster.advance(2 * SECOND).await;
             let call = || append_both(&cluster, &one, &other, number).request_id(&host);
-            let _ = call().timeout(SECOND / 1_000_000 * microseconds).await;
+            // The first call is left alone once it is under way, so it refreshes nothing.
+            let mut first = Box::pin(call());
+            tokio::select! {
+                biased;
+                _ = &mut first => {}
+                () = cluster.advance(SECOND / 1_000_000 * microseconds) => {}
+            }
             cluster.advance(SECOND / 10).await;
             call().await.unwrap();
             // The replicas take turns.
