@@ -13,6 +13,7 @@ pub(crate) mod types;
 pub(crate) mod unsupported;
 
 use cmsl_parser::diagnostic::Code;
+pub(crate) use foreign::LIST_KEYS;
 
 /// All diagnostic codes of this crate, grouped by family.
 pub static RULES: &[&[Code]] = &[

@@ -102,6 +102,9 @@ pub(super) fn name(path: &str) -> Option<Advice> {
     })
 }
 
+/// The advice for code that takes a keyed server for a collection.
+pub(crate) const LIST_KEYS: &str = "list the keys by pages, with `keys (after, limit)`";
+
 /// Returns the advice for a member that the predefined type `owner` has in another language.
 pub(super) fn member(owner: &str, name: &str) -> Option<Advice> {
     let kind = owner.split('<').next().unwrap_or_default();
@@ -148,6 +151,11 @@ pub(super) fn member(owner: &str, name: &str) -> Option<Advice> {
         ("string", "append" | "concat" | "push_str" | "push" | "add") => Say("write `s += …`"),
         ("string", "equals" | "compareTo") => Say("write `==`, or `<`"),
         ("double" | "float", "round") => Say("write `round (x)`, or print it with `{:.2}`"),
+        ("keyed", "remove" | "erase" | "delete") => Say("write `delete k[key]`"),
+        ("keyed", "size" | "length" | "count") => Say(LIST_KEYS),
+        (_, "my_key") => {
+            Say("`my_key ()` works only within the class: add a method that returns it")
+        }
         ("timer", "cancel") => Say("write `cancel (t)`"),
         ("blob", "length" | "len" | "count") => Write("size"),
         ("turns", "release" | "unlock") => {

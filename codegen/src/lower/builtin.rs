@@ -160,6 +160,7 @@ impl<'a> Lower<'_, 'a> {
             let diagnostic = Diagnostic::new(types::MISMATCH, value.span, message);
             self.report(match (builtin, ty) {
                 (Builtin::Length, Type::Blob) => diagnostic.help("write `->size ()`"),
+                (Builtin::Length, Type::Keyed(_)) => diagnostic.help(crate::codes::LIST_KEYS),
                 _ => diagnostic,
             });
             return typed(poison(span).kind, result, span);

@@ -106,11 +106,11 @@ impl<'a> Lower<'_, 'a> {
         };
         if element.is_none() {
             let message = format!("cannot iterate over `{}`", self.show(collection.ty));
-            self.report(Diagnostic::new(
-                types::NOT_ITERABLE,
-                collection.span,
-                message,
-            ));
+            let error = Diagnostic::new(types::NOT_ITERABLE, collection.span, message);
+            self.report(match collection.ty {
+                Type::Keyed(_) => error.help(crate::codes::LIST_KEYS),
+                _ => error,
+            });
         }
         let mut element = element.unwrap_or(Type::Poison);
         let values = match (collection.ty, &item.value) {

@@ -84,6 +84,13 @@ impl Lower<'_, '_> {
                     return None;
                 }
             },
+            ExprKind::Builtin(crate::ir::Builtin::KeyOf, _) => {
+                self.report(
+                    Diagnostic::new(types::NOT_ASSIGNABLE, span, "cannot assign to a key")
+                        .help("call a method of the key, which exists from its first change; `delete` resets it"),
+                );
+                return None;
+            }
             _ => {
                 let message = "cannot modify this expression, because it is not a variable";
                 self.report(

@@ -24,7 +24,8 @@ pub(super) fn message(
         place.before_end,
     );
     let invalid = super::rewrite::Invalid::of(region, place);
-    super::rewrite::diagnose(&invalid)
+    server::key_or_block(region, place)
+        .or_else(|| super::rewrite::diagnose(&invalid))
         .or_else(|| super::rewrite::bare_condition(&invalid, place))
         .or_else(|| first_word::diagnose(region, place))
         .or_else(|| foreign::word(region, place))

@@ -10,6 +10,7 @@ use super::place::{ErrorSite, skip_blank, token};
 use crate::Diagnostic;
 use crate::diagnostic::UNEXPECTED;
 use crate::parse::build::switch_help;
+use crate::parse::grammar::Rule;
 use crate::parse::span;
 use crate::words::is_keyword;
 
@@ -34,6 +35,44 @@ fn in_arguments(piece: &str, word: &str) -> bool {
 
 fn is_name(token: &str) -> bool {
     token.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_') && !is_keyword(token)
+}
+
+/// Detects a misplaced `keyed` or `atomic`. Both can also be names.
+pub(super) fn key_or_block(region: &Region<'_>, place: &ErrorSite<'_>) -> Option<Diagnostic> {
+    let start = skip_blank(region.text, region.start);
+    let second = token(
+        region.text,
+        skip_blank(region.text, start + place.first.len()),
+    );
+    let (word, message, help) = match (place.first, second, place.found) {
+        ("keyed", "server", _) => (
+            "keyed",
+            "a class is not declared `keyed`",
+            "remove it, and create the server with `partitions (n)`",
+        ),
+        ("atomic", "(", "{") => (
+            "atomic",
+            "an atomic block has no list of servers",
+            "write `atomic { … }`: it covers every server that it calls",
+        ),
+        ("atomic", _, "->") if region.rule != Rule::bad_item => (
+            "atomic",
+            "an atomic block needs braces",
+            "write `atomic { … }`",
+        ),
+        (_, "atomic", found)
+            if region.rule == Rule::bad_item && place.before == "atomic" && is_name(found) =>
+        {
+            (
+                "atomic",
+                "`atomic` must precede the result type",
+                "write `atomic void f (…) { … }`",
+            )
+        }
+        _ => return None,
+    };
+    let at = region.find(word)?;
+    Some(Diagnostic::new(UNEXPECTED, span(region.file, at, at + word.len()), message).help(help))
 }
 
 /// Whether a token looks like an attempt to give a value to a flag property such as `durable`.
