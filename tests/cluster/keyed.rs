@@ -13,6 +13,7 @@ use std::time::Duration;
 
 const SOURCE: &str = include_str!("keyed.cmsl");
 static FIRST: LazyLock<PathBuf> = LazyLock::new(|| cmsl_tests::build("tests/cluster/keyed.cmsl"));
+static OPTIMISED: LazyLock<PathBuf> = LazyLock::new(|| released("million-keys/keyed.cmsl", SOURCE));
 
 struct Shop(CompiledCluster);
 
@@ -225,9 +226,34 @@ fn new_hosts_take_half_of_the_keys_without_a_failed_call() {
 #[test]
 #[ignore = "takes long"]
 fn million_keys_are_small_and_spread_over_new_hosts() {
-    let program = released("million-keys/keyed.cmsl", SOURCE);
-    let per_key = grow_under_load(&program, 1_000_000);
+    let per_key = grow_under_load(&OPTIMISED, 1_000_000);
     assert!(per_key <= 300, "{per_key}");
+}
+
+#[test]
+#[ignore = "takes long"]
+fn backup_beside_a_thousand_quiet_servers_pauses_a_busy_one_briefly() {
+    let shop = Shop::open(&OPTIMISED, 1001);
+    let file = shop.0.folder.path().join("backup");
+    for round in 0..5 {
+        until_within(Duration::from_mins(5), "quiet partitions", || {
+            let status = shop.0.status();
+            let is_quiet = |it: &&ServerView| it.replicas.iter().all(|it| it.1.is_quiet);
+            partitions(&status).iter().all(is_quiet).then_some(())
+        });
+        let before: i64 = shop.says("get busy").parse().unwrap();
+        let watcher = shop.0.begin_patient(&OPTIMISED, "watch");
+        until("calls", || {
+            (shop.says("get busy").parse::<i64>().unwrap() > before + 100).then_some(())
+        });
+        let words = format!("backup {}{round} --consistent", file.display());
+        let _ = shop.0.operate(&OPTIMISED, &words).expect_status(0);
+        shop.says("unwatch");
+        println!(
+            "the longest call during a backup took {}",
+            output_of(watcher)
+        );
+    }
 }
 
 fn resident_bytes(pid: u32) -> u64 {

@@ -135,6 +135,15 @@ fn history_tells_the_attempts_of_blocks_and_their_failed_checks_count() {
     let _ = replay("", "overdraft correct").expect_status(0);
 }
 
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn methods_run_their_blocks_once_under_faults() {
+    let folder = tempfile::tempdir().unwrap();
+    let line = "--seeds 1..10 --faults tolerated -- blocks_in_methods";
+    let summary = summary(folder.path(), line);
+    assert_eq!(summary["failed"], 0, "{summary}");
+}
+
 const OUTAGE: &str = "0.800000 s: main is cut off for 12.000000 s";
 
 #[test]

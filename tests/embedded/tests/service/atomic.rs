@@ -168,17 +168,23 @@ async fn aim_faults(
             .advance(Duration::from_micros(random.below(4000)))
             .await;
         hosts.sort_by_cached_key(|_| random.bits());
-        // The victim keeps some links, so it may reach a participant but not its own followers, or the reverse.
         let (victim, others) = hosts.split_first().unwrap();
-        for other in &others[..=random.below(others.len() as u64 - 1) as usize] {
-            cluster.cut_between(victim, other);
+        // The numbers of the hosts that lose power at once, and a little later.
+        let all = hosts.len();
+        let (first, second) =
+            [(0, 0), (0, 1), (1, 1), (1, all), (1, all), (all, all)][random.below(6) as usize];
+        hosts[..first].iter().for_each(|it| cluster.kill(it));
+        if first == 0 {
+            // The victim may still reach a participant but not its own followers, or the reverse.
+            for other in &others[..=random.below(others.len() as u64 - 1) as usize] {
+                cluster.cut_between(victim, other);
+            }
         }
-        cluster.advance(milliseconds(10 + random.below(100))).await;
-        let killed = &hosts[..[0, 1, hosts.len()][random.below(3) as usize]];
-        killed.iter().for_each(|it| cluster.kill(it));
+        cluster.advance(milliseconds(20 + random.below(80))).await;
+        hosts[first..second].iter().for_each(|it| cluster.kill(it));
         cluster.advance(milliseconds(random.below(600))).await;
         cluster.heal();
-        killed.iter().for_each(|it| cluster.restart(it));
+        hosts[..second].iter().for_each(|it| cluster.restart(it));
     }
 }
 
