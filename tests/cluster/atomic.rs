@@ -270,7 +270,7 @@ fn operator_decides_the_blocks_of_a_lost_home() {
     );
     assert!(refused.stderr.contains("`kernel decide`"), "{refused:?}");
     assert!(!file.exists());
-    assert!(decide("").stderr.contains("Nothing was changed"));
+    assert!(decide("").stderr.contains("No data was changed"));
     let _ = decide(" --yes").expect_status(0);
     assert!(["100", "101"].contains(&&*output_of(reader)));
     assert!(
@@ -290,6 +290,7 @@ fn operator_decides_the_blocks_of_a_lost_home() {
 fn home_that_returns_after_a_decision_serves_nobody_until_it_is_readmitted() {
     let mut bank = Bank::with_single_replicas();
     let home = bank.id("home");
+    bank.says("tick");
     bank.interrupt_a_transfer();
     let words = format!("decide {} commit --yes", home.0);
     let report = bank.0.operate(&FIRST, &words).expect_status(0).stdout;
@@ -307,10 +308,17 @@ fn home_that_returns_after_a_decision_serves_nobody_until_it_is_readmitted() {
         status.is_fenced(view).then_some(())
     });
     assert!(bank.0.status().to_text().contains("see `kernel readmit`"));
+    let issued = || bank.0.status().server(home).unwrap().issued;
+    let before = issued();
     // The block fails only when its caller has given up, which the reader has had time for.
     let _ = cmsl_tests::run(bank.0.client_of(&FIRST, "grant 1")).expect_status(101);
     assert!(reader.try_wait().unwrap().is_none());
+    assert!(issued() < before + 5, "its timer runs");
     assert_eq!(bank.says("get other"), decided);
+
+    for command in ["rollback --yes", "reset-clock", "request-ids home 10"] {
+        let _ = bank.0.operate(&FIRST, command).expect_status(0);
+    }
 
     let refused = bank.0.operate(&FIRST, "readmit home");
     assert!(refused.stderr.contains("only in part"), "{refused:?}");
@@ -384,6 +392,26 @@ fn block_that_a_participant_has_not_prepared_cannot_be_committed() {
         warnings.contains(&format!("`kernel decide {}`", home.0)),
         "{warnings}"
     );
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn deletion_does_not_wait_for_a_lost_partition_to_hear_of_an_abort() {
+    let mut bank = Bank::open(&FIRST, "fragile", None);
+    assert_eq!(bank.audit(), (TOTAL, 0));
+    bank.0.kill(2);
+    let _clients = Vec::from_iter((0..12).map(|it| bank.begin(&format!("move {it} {}", it + 1))));
+    until("a block that waits for the lost partition", || {
+        let status = bank.0.status();
+        let mut servers = status.servers.iter();
+        servers
+            .any(|it| status.block_health(it).open_blocks > 0)
+            .then_some(())
+    });
+    let _ = (bank.0.operate(&FIRST, "delete accounts --yes")).expect_status(0);
+    until("the end of all partitions", || {
+        (bank.0.status().servers.len() == 1).then_some(())
+    });
 }
 
 #[test]

@@ -120,6 +120,8 @@ pub(crate) struct HostContext<'a> {
     pub is_disk_full: bool,
     /// Whether the server refuses changes, because it depends on a disk that is below its reserve.
     pub lacks_disk_space: bool,
+    /// Whether the host has just started, and has yet to learn which servers are fenced.
+    pub may_miss_fences: bool,
     /// Whether a Byzantine cluster waits for its methods to end, in order to switch to another build.
     pub is_upgrading: bool,
     pub stopping: &'a Stopping,

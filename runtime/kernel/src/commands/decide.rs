@@ -212,11 +212,11 @@ pub fn decide(cluster: &Contact, decision: Decision) -> Result<String, CommandEr
         is_confirmed,
         fenced: BTreeSet::new(),
     };
+    let (holders, skipped): (Vec<_>, Vec<_>) = holders
+        .into_iter()
+        .partition(|it| inquiry.is_available(*it));
     let mut outcomes = BTreeMap::new();
     for holder in holders {
-        if !inquiry.is_available(holder) {
-            continue;
-        }
         loop {
             let mut blocks = inquiry.overdue(holder)?;
             inquiry.take_over(&mut blocks)?;
@@ -256,10 +256,16 @@ pub fn decide(cluster: &Contact, decision: Decision) -> Result<String, CommandEr
             listed(inquiry.fenced)
         );
     }
+    if !skipped.is_empty() {
+        report += &format!(
+            "\nThese servers are unavailable, and keep their locks until you repeat the command: {}",
+            listed(skipped)
+        );
+    }
     match is_confirmed {
-        true => Ok(format!("{report}\nTheir locks are released.")),
+        true => Ok(format!("{report}\nThe counted blocks are finished.")),
         false => Err(CommandError::Refused(format!(
-            "{report}\nNothing was changed. If {home} can never return, repeat the command with --yes."
+            "{report}\nNo data was changed. If {home} can never return, repeat the command with --yes."
         ))),
     }
 }

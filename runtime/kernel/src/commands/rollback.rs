@@ -17,7 +17,7 @@ use cmsl_client::Connector;
 use cmsl_client::call::ROLL_BACK;
 use cmsl_client::contact::Contact;
 use cmsl_client::world::{self, Clock};
-use cmsl_net::status::{Availability, ClusterStatus, ReplicaStatus, ServerView, Unreadable};
+use cmsl_net::status::{ClusterStatus, ReplicaStatus, ServerView, Unreadable};
 use cmsl_net::transport::Access;
 use cmsl_object::Program;
 use std::collections::BTreeSet;
@@ -189,7 +189,7 @@ fn is_known(status: &ClusterStatus, view: &ServerView) -> bool {
         is_stuck(replica) || replica.state_hash.is_some() || replica.running.is_some()
     };
     let is_open = |host| status.answer(host).is_none() || view.replica(host).is_some();
-    let is_decided = view.availability == Availability::Available || replicas().any(is_stuck);
+    let is_decided = status.is_running(view) || replicas().any(is_stuck);
     // An in-memory server may have lost its state in the restart.
     let may_be_gone = !view.about.durable && view.about.server != ServerId::DIRECTORY;
     let hosts = view.about.hosts.iter().copied();

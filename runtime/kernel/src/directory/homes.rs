@@ -47,6 +47,11 @@ impl Entry {
         self.coordination == Some(Coordination::Fenced)
     }
 
+    /// Whether the server must run no method, on a host that knows the fences or may miss some.
+    pub(crate) fn may_be_fenced(&self, may_miss_fences: bool) -> bool {
+        self.is_fenced() || (may_miss_fences && self.takes_blocks())
+    }
+
     fn with_coordination(&self, coordination: Coordination) -> Self {
         Self {
             coordination: Some(coordination),

@@ -16,7 +16,7 @@ use cmsl_base::identity::{HostId, JoinState, Secret, VERSION_MAX};
 use cmsl_base::wall::WallClock;
 use cmsl_base::wire::Frame;
 use cmsl_client::contact::Contact;
-use cmsl_net::status::{self, Availability, ClusterStatus};
+use cmsl_net::status::{self, ClusterStatus};
 use cmsl_net::transport::tcp::Tcp;
 use cmsl_net::transport::{
     Access, BlockingConnection, Closed, Connection, Endpoint, Handler, Identity, Introduction,
@@ -235,7 +235,7 @@ fn obstacle(status: &ClusterStatus, former: HostId) -> Option<String> {
         .servers
         .iter()
         .filter(|it| it.about.durable && it.about.hosts.contains(&former));
-    let server = servers.find(|it| it.availability != Availability::Available)?;
+    let server = servers.find(|it| !status.is_running(it))?;
     Some(format!(
         "{} is not available without the data that this host had; start the other hosts, bring back \
          the data folder, or give the server up with `kernel delete`",

@@ -1,20 +1,24 @@
 //! Carries the messages of atomic blocks between the leaders of homes and participants.
 
 use super::Host;
+use crate::directory::Coordination;
 use crate::effect::Effect;
 use crate::fatal::Fatal;
 use crate::replica::BlockMessage;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{HostId, ServerId};
 use cmsl_client::call::atomic::{Message, Prepare, Step, StepResult};
+use cmsl_client::call::queued::DROP_TIMERS;
+use cmsl_client::call::{RESET_CLOCK, ROLL_BACK, SET_REQUEST_IDS};
 use cmsl_client::message::ToPeer;
 
 impl Host {
-    /// Whether clients must not reach the local replica of a server, because it is or may be fenced.
-    pub(super) fn is_fenced(&self, server: ServerId) -> bool {
-        self.replicas.get(&server).is_some_and(|it| {
-            it.entry.is_fenced() || (self.may_miss_fences() && it.entry.takes_blocks())
-        })
+    /// Whether a call must not reach the local replica of a server, because that is or may be fenced. The
+    /// commands that an operator sends to all servers pass.
+    pub(super) fn is_fenced(&self, server: ServerId, method: u64) -> bool {
+        let replica = self.replicas.get(&server);
+        replica.is_some_and(|it| it.entry.may_be_fenced(self.may_miss_fences()))
+            && ![ROLL_BACK, RESET_CLOCK, SET_REQUEST_IDS, DROP_TIMERS].contains(&method)
     }
 
     /// Sends a message of the local replica of `sender`.
@@ -93,8 +97,11 @@ impl Host {
                 bad_cast("call both durable servers and servers in memory"),
                 false,
             ),
-            // Its replicas still exist, and may hold up its own blocks with a lock.
-            Some(entry) if entry.is_deleted() => (deleted(), true),
+            // While it has blocks of its own, a lock may hold them up.
+            Some(entry) if entry.is_deleted() => (
+                deleted(),
+                entry.coordination == Some(Coordination::Draining),
+            ),
             Some(_) => return None,
         };
         Some(match (step, outcome?) {

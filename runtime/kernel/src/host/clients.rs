@@ -318,7 +318,7 @@ impl Host {
         let awaits_version = is_of_block(method) && self.may_soon_have(KEYED_VERSION);
         if is_early
             || awaits_version
-            || self.is_fenced(request.server)
+            || self.is_fenced(request.server, method)
             || self.drains(request.server, is_under_way)
         {
             return Some(ToClient::Redirect {

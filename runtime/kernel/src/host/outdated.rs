@@ -31,8 +31,9 @@ pub(super) struct Outdated {
     marker: Option<(ServerId, Time)>,
     /// Whether a marker has arrived since this host started.
     has_caught_up: bool,
-    /// Whether a server that may be part of atomic blocks has been opened from its folder.
-    may_be_fenced: bool,
+    /// Set when the first server that may be part of atomic blocks has been opened from its folder.
+    fences_due: Option<Time>,
+    awaits_fences: bool,
     /// The servers whose local folders appear to be unneeded.
     unneeded: BTreeSet<ServerId>,
     /// Those of `unneeded` whose replicas have been closed since before the marker was sent.
@@ -47,17 +48,22 @@ impl Host {
         self.outdated.has_caught_up || self.peers.len() == 1
     }
 
-    pub(super) fn note_opening(&mut self, entry: &Entry, stored: &Stored) {
-        self.outdated.may_be_fenced |= entry.takes_blocks() && !stored.is_empty();
+    pub(super) fn note_opening(&mut self, entry: &Entry, stored: &Stored, now: Time) {
+        if self.outdated.fences_due.is_none() && entry.takes_blocks() && !stored.is_empty() {
+            self.outdated.fences_due = Some(now + FENCES_TIMEOUT);
+            self.await_fences(now);
+        }
+    }
+
+    fn await_fences(&mut self, now: Time) {
+        let has_homes = || (self.shared().committed.entries()).any(|it| it.coordination.is_some());
+        self.outdated.awaits_fences =
+            self.outdated.fences_due > Some(now) && !self.is_up_to_date() && has_homes();
     }
 
     /// Whether an operator may have fenced a local server while this host was down.
     pub(super) fn may_miss_fences(&self) -> bool {
-        let has_homes = || (self.shared().committed.entries()).any(|it| it.coordination.is_some());
-        self.outdated.may_be_fenced
-            && self.seen.now.since(self.started) < FENCES_TIMEOUT
-            && !self.is_up_to_date()
-            && has_homes()
+        self.outdated.awaits_fences && !self.is_up_to_date()
     }
 
     /// Handles a change of a server in the catalogue. A marker comes after the changes before it.
@@ -151,6 +157,7 @@ impl Host {
         now: Time,
         effects: &mut Vec<Effect>,
     ) -> Result<(), Fatal> {
+        self.await_fences(now);
         let replicas = servers.iter().filter_map(|it| self.replicas.get(it));
         let alone = replicas.filter(|it| !it.is_quiet()).filter(|replica| {
             let status = replica.protocol_status();

@@ -225,7 +225,7 @@ impl Host {
             .as_ref()
             .is_some_and(|it| it.trusts_copy);
         let is_alone = entry.all_hosts() == [self.options.me];
-        self.note_opening(&entry, &stored);
+        self.note_opening(&entry, &stored, now);
         let kept = self.kept_after_moves(&entry, &stored, kept, effects);
         let is_expected = kept == Kept::Lost && !self.has_replica(&entry);
         if (kept != Kept::Copy || !trusts_copy) && !is_expected {

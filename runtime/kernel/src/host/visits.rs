@@ -51,6 +51,7 @@ impl Host {
         operation: &mut Operation<'_>,
     ) -> Result<(), Fatal> {
         let (sender, lacks_disk_space) = (self.sender(), self.lacks_disk_space(server));
+        let may_miss_fences = self.may_miss_fences();
         let mut cx = HostContext {
             me: self.options.me,
             sender,
@@ -71,6 +72,7 @@ impl Host {
             has_run: self.record.has_run(),
             is_disk_full: self.disks.is_full(),
             lacks_disk_space,
+            may_miss_fences,
             is_upgrading: self.byzantine.as_ref().is_some_and(|it| it.is_upgrading),
             stopping: &self.stopping,
             pause: self.backups.pause(),

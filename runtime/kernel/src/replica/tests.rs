@@ -223,6 +223,7 @@ impl Bench {
             is_disk_full: false,
             pause: super::Pause::None,
             lacks_disk_space: false,
+            may_miss_fences: false,
             is_upgrading: false,
             stopping: &crate::host::stopping::Stopping::default(),
         };

@@ -20,6 +20,13 @@ impl ClusterStatus {
             && self.answered.iter().any(|(host, _)| knows(*host))
     }
 
+    /// Whether a server has a leader and a quorum, even if it is fenced.
+    #[must_use]
+    pub fn is_running(&self, view: &ServerView) -> bool {
+        view.availability == Availability::Available
+            || (self.is_fenced(view) && view.leader.is_some())
+    }
+
     /// Describes the locks of a server that their homes do not release.
     #[must_use]
     pub fn overdue_locks(&self, view: &ServerView) -> Vec<String> {
@@ -27,13 +34,14 @@ impl ClusterStatus {
         Vec::from_iter(homes.map(|home| {
             let why = match self.server(home) {
                 None => "no longer exists; see `kernel decide`",
+                Some(it) if self.is_fenced(it) => "is fenced; see `kernel decide`",
                 Some(it) if it.availability == Availability::Unavailable => {
                     "is unavailable; if it is lost for good, see `kernel decide`"
                 }
                 Some(it) if self.block_health(it).open_blocks == 0 => {
                     "does not know them; see `kernel decide`"
                 }
-                Some(_) => "has yet to finish them",
+                Some(_) => "has yet to finish them; if this lasts, see `kernel decide`",
             };
             format!("atomic blocks hold locks, and their home, {home}, {why}")
         }))

@@ -133,15 +133,17 @@ impl Executive {
     pub(super) fn capture_commands(&self) -> Option<LogCapture> {
         let offered = &self.snapshots.offered;
         let base = Some(offered.log_index()).filter(|it| *it >= self.log.base())?;
-        let commands = self.log.from(base.next(), usize::MAX);
+        let commands = self.log.all_from(base.next());
         self.check(
             base.0 + commands.len() as u64 == self.last_committed().0,
             "the captured commands lead from the snapshot to the commit index",
         );
         let shared = self.committed_with(offered.state().cloned().unwrap_or_default());
         Some(Box::new(move || {
-            let done = commands.iter().flat_map(|it| it.done());
-            let deltas = Vec::from_iter(done.map(|(.., delta)| Bytes::clone(delta)));
+            let mut deltas = Vec::new();
+            for command in commands {
+                deltas.extend(command.done().map(|(.., delta)| Bytes::clone(delta)));
+            }
             let [head, state] = shared.parts();
             vec![head, state, deltas.to_bytes().into()]
         }))

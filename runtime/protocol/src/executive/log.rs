@@ -29,7 +29,7 @@ struct Kept {
 #[derive(Debug, Clone)]
 enum Form {
     Decoded(Arc<Command>),
-    Encoded(Box<[u8]>),
+    Encoded(Arc<[u8]>),
 }
 
 impl Kept {
@@ -163,6 +163,14 @@ impl Log {
             .collect()
     }
 
+    /// Returns all commands from `first` on. Each is decoded only when the iterator reaches it.
+    pub fn all_from(&self, first: LogIndex) -> impl ExactSizeIterator<Item = Arc<Command>> + use<> {
+        let later = self.commands.iter().filter(|it| it.id.log_index >= first);
+        Vec::from_iter(later.cloned())
+            .into_iter()
+            .map(|it| it.command())
+    }
+
     #[must_use]
     pub fn bytes_since_snapshot(&self) -> usize {
         self.bytes_since_snapshot
@@ -277,6 +285,7 @@ mod tests {
         assert!(decoded <= DECODED_BYTES_MAX + command(1).size());
         let all = Vec::from_iter((3..log.next().0).map(command));
         assert_eq!(log.from(LogIndex(3), usize::MAX), all);
+        assert_eq!(Vec::from_iter(log.all_from(LogIndex(4))), all[1..]);
     }
 
     #[test]

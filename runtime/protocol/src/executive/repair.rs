@@ -84,7 +84,7 @@ impl Executive {
         );
         self.repair = None;
         out.push(Output::Install { log_index, state });
-        for command in self.log.from(log_index.next(), usize::MAX) {
+        for command in self.log.all_from(log_index.next()) {
             let log_index = command.log_index();
             for (_, _, delta) in command.done() {
                 self.apply(log_index, delta, out);

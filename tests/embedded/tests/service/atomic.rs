@@ -176,13 +176,15 @@ async fn aim_faults(
         hosts[..first].iter().for_each(|it| cluster.kill(it));
         if first == 0 {
             // The victim may still reach a participant but not its own followers, or the reverse.
-            for other in &others[..=random.below(others.len() as u64 - 1) as usize] {
+            for other in &others[..[1, all - 2, all - 2][random.below(3) as usize]] {
                 cluster.cut_between(victim, other);
             }
         }
         cluster.advance(milliseconds(20 + random.below(80))).await;
         hosts[first..second].iter().for_each(|it| cluster.kill(it));
-        cluster.advance(milliseconds(random.below(600))).await;
+        // A cut link takes longer to notice.
+        let outage = if first == 0 { 1000 } else { 0 } + random.below(600);
+        cluster.advance(milliseconds(outage)).await;
         cluster.heal();
         hosts[..second].iter().for_each(|it| cluster.restart(it));
     }

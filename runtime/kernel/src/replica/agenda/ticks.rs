@@ -141,6 +141,7 @@ impl Replica {
         cx.clocks.are_known()
             && !is_drained
             && !must_decide
+            && !self.entry.may_be_fenced(cx.may_miss_fences)
             && !self.postpones_timers(cx)
             && (is_under_way || !cx.lacks_disk_space)
     }
