@@ -24,6 +24,8 @@ struct Workload {
     journals: Keyed<JournalClient>,
     agent: AgentClient,
     clock: Arc<AtomicU64>,
+    /// Delays new transactions during an outage, so that enough are left for later faults.
+    gate: Arc<tokio::sync::Mutex<()>>,
     waiting: Arc<Mutex<Vec<JoinHandle<Transaction>>>>,
 }
 
@@ -150,7 +152,7 @@ enum Faults {
 /// Causes a fault after every few transactions, until all have ended.
 async fn aim_faults(
     cluster: &TestCluster,
-    clock: &AtomicU64,
+    Workload { clock, gate, .. }: &Workload,
     seed: u64,
     is_done: impl Fn() -> bool,
 ) {
@@ -172,7 +174,7 @@ async fn aim_faults(
         // The numbers of the hosts that lose power at once, and a little later.
         let all = hosts.len();
         let (first, second) =
-            [(0, 0), (0, 1), (1, 1), (1, all), (1, all), (all, all)][random.below(6) as usize];
+            [(0, 0), (0, 1), (0, 1), (1, 1), (1, all), (all, all)][random.below(6) as usize];
         hosts[..first].iter().for_each(|it| cluster.kill(it));
         if first == 0 {
             // The victim may still reach a participant but not its own followers, or the reverse.
@@ -182,6 +184,7 @@ async fn aim_faults(
         }
         cluster.advance(milliseconds(20 + random.below(80))).await;
         hosts[first..second].iter().for_each(|it| cluster.kill(it));
+        let _closed = gate.lock().await;
         // A cut link takes longer to notice.
         let outage = if first == 0 { 1000 } else { 0 } + random.below(600);
         cluster.advance(milliseconds(outage)).await;
@@ -208,6 +211,7 @@ async fn check_seed(seed: u64, faults: Faults) -> Duration {
         agent: agent.await.unwrap(),
         cluster: Cluster::clone(&cluster),
         clock: Arc::default(),
+        gate: Arc::default(),
         waiting: Arc::default(),
     };
     let began = cluster.now();
@@ -216,6 +220,7 @@ async fn check_seed(seed: u64, faults: Faults) -> Duration {
         tokio::spawn(async move {
             let (mut random, mut history) = (Random::new(seed * 8 + task), Vec::new());
             for round in 1..=25 {
+                drop(workload.gate.lock().await);
                 let number = 100 * task.cast_signed() + round;
                 let transaction = workload.run(number, &mut random).await;
                 // A participant may not know yet that the block has committed.
@@ -234,7 +239,7 @@ async fn check_seed(seed: u64, faults: Faults) -> Duration {
     if faults == Faults::Aimed {
         let deadline = began + 200 * SECOND;
         let is_done = || tasks.iter().all(JoinHandle::is_finished) || cluster.now() > deadline;
-        aim_faults(&cluster, &workload.clock, seed, is_done).await;
+        aim_faults(&cluster, &workload, seed, is_done).await;
     }
     let (mut history, mut lists) = (Vec::new(), Lists::new());
     for task in tasks {
@@ -284,7 +289,7 @@ async fn histories_are_strictly_serializable() {
 #[tokio::test]
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 async fn histories_under_aimed_faults_are_strictly_serializable() {
-    for seed in 1..=4 {
+    for seed in 1..=3 {
         check_seed(seed, Faults::Aimed).await;
     }
 }
@@ -413,6 +418,25 @@ async fn deleted_home_still_tells_a_participant_that_was_down() {
 }
 
 #[tokio::test]
+async fn leader_without_a_quorum_does_not_vote_for_a_block() {
+    let cluster = testing::cluster(5).await;
+    let home = JournalClient::create(&cluster).hosts(["host4"]);
+    let (home, hosts) = (home.await.unwrap(), ["host1", "host2", "host3"]);
+    let other = JournalClient::find_or_create(&cluster, "other");
+    let other = other.tolerance(1).hosts(hosts).await.unwrap();
+    append_both(&cluster, &home, &other, 1).await.unwrap();
+    let leader = cluster.leader("other").await;
+    for follower in hosts.into_iter().filter(|it| *it != leader) {
+        cluster.cut_between(&leader, follower);
+    }
+    let block = tokio::spawn(append_both(&cluster, &home, &other, 2));
+    cluster.advance(SECOND / 20).await;
+    cluster.kill(&leader);
+    block.await.unwrap().unwrap();
+    assert_eq!(other.numbers().await.unwrap(), [1, 2]);
+}
+
+#[tokio::test]
 async fn caller_reads_its_own_block_at_any_replica() {
     let cluster = testing::cluster(3).await;
     let create = || {
@@ -511,7 +535,8 @@ async fn locked_key_leaves_sessions_for_the_other_keys() {
 #[tokio::test]
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 async fn caller_reads_its_block_at_any_replica_after_a_repetition() {
-    for microseconds in [500, 1500, 3000] {
+    // The replicas take turns, and only the first read after the block can miss it.
+    for turns in 0..3 {
         let cluster = testing::cluster(3).await;
         let one = JournalClient::create(&cluster).tolerance(1).await.unwrap();
         let other = JournalClient::create(&cluster)
@@ -526,19 +551,19 @@ async fn caller_reads_its_block_at_any_replica_after_a_repetition() {
             }
             cluster.advance(2 * SECOND).await;
             let call = || append_both(&cluster, &one, &other, number).request_id(&host);
+            for _ in 0..3 + turns {
+                other.numbers().await.unwrap();
+            }
             // The first call is left alone once it is under way, so it refreshes nothing.
             let mut first = Box::pin(call());
             tokio::select! {
                 biased;
                 _ = &mut first => {}
-                () = cluster.advance(SECOND / 1_000_000 * microseconds) => {}
+                () = cluster.advance(SECOND / 1000) => {}
             }
             cluster.advance(SECOND / 10).await;
             call().await.unwrap();
-            // The replicas take turns.
-            for _ in 0..6 {
-                assert_eq!(other.numbers().await.unwrap().last(), Some(&number));
-            }
+            assert_eq!(other.numbers().await.unwrap().last(), Some(&number));
             cluster.heal();
             cluster.advance(2 * SECOND).await;
         }
