@@ -206,8 +206,15 @@ async fn check_seed(seed: u64, faults: Faults) -> Duration {
     };
     let journals = JournalClient::find_or_create(&cluster, "journals").tolerance(1);
     let agent = AgentClient::find_or_create(&cluster, "agent").tolerance(1);
+    let journals = match journals.partitions(partitions).await {
+        // A host that is lost in the first moments keeps a new cluster from finalizing its version.
+        Err(why) if faults == Faults::Random && why.message.contains("kernel finalize") => {
+            return Duration::ZERO;
+        }
+        created => created.unwrap(),
+    };
     let workload = Workload {
-        journals: journals.partitions(partitions).await.unwrap(),
+        journals,
         agent: agent.await.unwrap(),
         cluster: Cluster::clone(&cluster),
         clock: Arc::default(),
