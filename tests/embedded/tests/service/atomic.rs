@@ -193,7 +193,7 @@ async fn aim_faults(
     }
 }
 
-/// Returns the time that the transactions took, with their pauses.
+/// Returns the time that the transactions took, with their pauses, or zero if none could run.
 async fn check_seed(seed: u64, faults: Faults) -> Duration {
     let (hosts, partitions) = match faults {
         Faults::Aimed => (5, 4),
@@ -289,7 +289,7 @@ async fn check_seed(seed: u64, faults: Faults) -> Duration {
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 async fn histories_are_strictly_serializable() {
     for seed in 1..=6 {
-        check_seed(seed, Faults::Random).await;
+        assert!(!check_seed(seed, Faults::Random).await.is_zero());
     }
 }
 
@@ -316,10 +316,12 @@ async fn no_block_times_out_without_faults() {
 async fn histories_of_many_seeds_are_strictly_serializable() {
     let number = |name, default| std::env::var(name).map_or(default, |it| it.parse().unwrap());
     let first = number("CMSL_FIRST_SEED", 0) + 7;
-    for seed in first..first + number("CMSL_SEEDS", 60) {
+    let (count, mut skipped) = (number("CMSL_SEEDS", 60), 0);
+    for seed in first..first + count {
         let faults = [Faults::Random, Faults::Aimed][(seed / 2 % 2) as usize];
-        check_seed(seed, faults).await;
+        skipped += u64::from(check_seed(seed, faults).await.is_zero());
     }
+    assert!(skipped <= 1 + count / 100, "{skipped} seeds had no history");
 }
 
 /// Creates a journal on each of two hosts, without other replicas.
