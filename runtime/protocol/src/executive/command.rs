@@ -179,8 +179,8 @@ impl Entry {
     }
 }
 
-wire_struct!(Entry, 21, { id as Compact, acknowledged as Varint, what });
-wire_enum!(EntryKind, 3, "entry" {
+wire_struct!(Entry, 20, { id as Compact, acknowledged as Varint, what });
+wire_enum!(EntryKind, 2, "entry" {
     0 => Done { reply, delta },
     1 => Journal { call, step },
     2 => Members(configuration),
@@ -280,5 +280,23 @@ mod tests {
             entries: vec![done, journal],
         };
         assert_eq!(command.size(), 64 + 76 + 124);
+    }
+
+    #[test]
+    fn list_of_the_smallest_entries_survives_its_encoding() {
+        use cmsl_base::wire::Wire;
+        let what = EntryKind::Declined {
+            reply: Bytes::default(),
+        };
+        let id = RequestId {
+            session: 0,
+            sequence: 0,
+        };
+        let entries = vec![Entry {
+            id,
+            acknowledged: 0,
+            what,
+        }];
+        assert_eq!(Vec::from_bytes(&entries.to_bytes()), Ok(entries));
     }
 }
