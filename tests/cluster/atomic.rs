@@ -5,7 +5,11 @@ use crate::harness::within;
 use crate::keyed::add_hosts;
 use crate::network::Network;
 use cmsl_harness::{Process, Signal, free_addresses, until, until_within};
-use cmsl_runtime::client::call::atomic::{Knowledge, STEP, Step, StepResult, arguments_of};
+use cmsl_runtime::client::Connector;
+use cmsl_runtime::client::call::atomic::{
+    BlockId, Knowledge, STEP, Step, StepResult, arguments_of,
+};
+use cmsl_runtime::client::call::directory::DirectoryCall;
 use cmsl_runtime::contact::Contact;
 use cmsl_runtime::identity::ServerId;
 use cmsl_runtime::wire::Wire;
@@ -126,14 +130,35 @@ impl Bank {
         let _ = (client.kill(), client.wait());
     }
 
-    /// Executes a step as `kernel decide` does.
-    fn step(&self, server: ServerId, step: &Step) -> StepResult {
-        let contact = Contact::named(&self.0.addresses[0].to_string()).unwrap();
-        let reply = contact.connector().with(|client| {
+    fn connector(&self, host: usize) -> Connector {
+        let contact = Contact::named(&self.0.addresses[host].to_string());
+        contact.unwrap().connector()
+    }
+
+    /// Executes a step as `kernel decide` does. Returns `None` if the server does not answer.
+    fn try_step(&self, host: usize, server: ServerId, step: &Step) -> Option<StepResult> {
+        let reply = self.connector(host).with(|client| {
             let ticket = client.invoke(server, STEP, &arguments_of(step))?;
             client.reply(ticket)
         });
-        StepResult::from_bytes(&reply.unwrap().body[1..]).unwrap()
+        Some(StepResult::from_bytes(&reply.ok()?.body[1..]).unwrap())
+    }
+
+    fn step(&self, server: ServerId, step: &Step) -> StepResult {
+        self.try_step(0, server, step).unwrap()
+    }
+
+    /// Reserves the overdue lock of a server, and returns its block.
+    fn reserve_the_lock(&self, home: ServerId, holder: ServerId) -> BlockId {
+        let StepResult::Overdue(blocks) = self.step(holder, &Step::ListOverdue(home)) else {
+            panic!("no list of blocks");
+        };
+        let block = (home, blocks[0].0);
+        assert_eq!(
+            self.step(holder, &Step::Reserve(vec![block])),
+            StepResult::Known(vec![Knowledge::Prepared])
+        );
+        block
     }
 
     fn restored(program: &Path, file: &Path) -> (Self, String) {
@@ -333,26 +358,55 @@ fn home_that_returns_after_a_decision_serves_nobody_until_it_is_readmitted() {
 
 #[test]
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn home_that_returns_without_the_directory_serves_nobody() {
+    let mut bank = Bank::with_single_replicas();
+    let home = bank.id("home");
+    bank.interrupt_a_transfer();
+    let words = format!("decide {} commit --yes", home.0);
+    let _ = bank.0.operate(&FIRST, &words).expect_status(0);
+    bank.0.kill_all();
+    bank.start(1, &FIRST);
+    bank.0
+        .wait_for_log("takes no calls until it reaches the directory");
+    assert_eq!(bank.try_step(1, home, &Step::ListOverdue(home)), None);
+
+    bank.start(0, &FIRST);
+    assert!(["100", "101"].contains(&&*bank.says("get other")));
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn readmission_undoes_an_interrupted_decision() {
+    let mut bank = Bank::with_single_replicas();
+    let (home, other) = (bank.id("home"), bank.id("other"));
+    bank.interrupt_a_transfer();
+    let fence = DirectoryCall::Fence(vec![home]);
+    (bank.connector(0).with(|it| it.tell_directory(&fence))).unwrap();
+    bank.reserve_the_lock(home, other);
+
+    bank.start(1, &FIRST);
+    let _ = (bank.0.operate(&FIRST, "readmit home --yes")).expect_status(0);
+    let balances = ["get other", "get home"].map(|it| bank.says(it).parse::<u64>().unwrap());
+    assert_eq!(balances.iter().sum::<u64>(), 200);
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn lock_that_an_operator_has_reserved_ignores_its_home() {
     let mut bank = Bank::with_single_replicas();
     let (home, other) = (bank.id("home"), bank.id("other"));
     bank.interrupt_a_transfer();
-    let StepResult::Overdue(blocks) = bank.step(other, &Step::ListOverdue(home)) else {
-        panic!("no list of blocks");
-    };
-    let block = vec![(home, blocks[0].0)];
-    let prepared = StepResult::Known(vec![Knowledge::Prepared]);
-    assert_eq!(
-        bank.step(other, &Step::Reserve(block.clone(), true)),
-        prepared
-    );
+    let block = bank.reserve_the_lock(home, other);
 
     let before = bank.0.status().server(other).unwrap().issued;
     bank.start(1, &FIRST);
     until("repeated decisions of the home", || {
         (bank.0.status().server(other)?.issued > before + 30).then_some(())
     });
-    assert_eq!(bank.step(other, &Step::Inquire(block)), prepared);
+    assert_eq!(
+        bank.step(other, &Step::Inquire(vec![block])),
+        StepResult::Known(vec![Knowledge::Prepared])
+    );
     // The command gives the block back to a home that is available.
     let refused = bank.0.operate(&FIRST, &format!("decide {} abort", home.0));
     assert!(refused.stderr.contains("still finishing"), "{refused:?}");

@@ -185,13 +185,15 @@ pub enum Step {
     /// An operator's question about these blocks. The server never prepares those that it does not know, so
     /// that the answer stays true.
     Inquire(Vec<BlockId>),
-    /// Like `Inquire`. It also sets whether the locks of the blocks ignore their home, and wait for `Impose`.
-    Reserve(Vec<BlockId>, bool),
+    /// Like `Inquire`. It also makes the locks of the blocks ignore their home, and wait for `Impose`.
+    Reserve(Vec<BlockId>),
     /// An operator's `Finish`.
     Impose {
         block: BlockId,
         commits: bool,
     },
+    /// Gives all reserved locks of these homes back to them.
+    Release(Vec<ServerId>),
 }
 
 /// The result of a [`Step`].
@@ -253,8 +255,9 @@ wire_enum!(Step, 1, "step of a block" {
     5 => Close,
     6 => ListOverdue(home),
     7 => Inquire(blocks),
-    8 => Reserve(blocks, is_reserved),
+    8 => Reserve(blocks),
     9 => Impose { block, commits },
+    10 => Release(homes),
 });
 wire_enum!(StepResult, 1, "result of a step" {
     0 => Done,

@@ -54,15 +54,7 @@ struct Inquiry<'a> {
 
 impl Inquiry<'_> {
     fn ask(&self, server: ServerId, step: &Step) -> Result<StepResult, CommandError> {
-        let reply = call_server(
-            self.cluster,
-            &self.connector,
-            server,
-            STEP,
-            &arguments_of(step),
-        )?;
-        let result = reply.and_then(|it| StepResult::from_bytes(it.get(1..)?).ok());
-        result.ok_or_else(|| CommandError::Refused(format!("{server} executes no calls")))
+        ask(self.cluster, &self.connector, server, step)
     }
 
     fn is_available(&self, server: ServerId) -> bool {
@@ -120,8 +112,8 @@ impl Inquiry<'_> {
                 .filter(|it| it.0 == Knowledge::Recorded);
             let recorded = Vec::from_iter(recorded.map(|it| it.1));
             overdue.retain(|number, _| recorded.binary_search(number).is_err());
-            // An interrupted command may have reserved them before the home was readmitted.
-            self.ask(holder, &Step::Reserve(self.ids(&recorded), false))?;
+            // The holder may have been unavailable when the home was readmitted.
+            self.ask(holder, &Step::Release(vec![self.home]))?;
         }
         let mut blocks = BTreeMap::<u64, Block>::new();
         for (number, others) in overdue {
@@ -155,7 +147,7 @@ impl Inquiry<'_> {
                 (self.connector.with(|client| client.tell_directory(&call)))
                     .map_err(CommandError::Call)?;
             }
-            self.survey(&mut unknown, |blocks| Step::Reserve(blocks, true))?;
+            self.survey(&mut unknown, Step::Reserve)?;
         }
         blocks.append(&mut unknown);
         Ok(())
@@ -169,6 +161,17 @@ impl Inquiry<'_> {
         let mut holders = block.known.iter().filter(|it| *it.1 == Knowledge::Prepared);
         holders.try_for_each(|(server, _)| self.ask(*server, &step).map(drop))
     }
+}
+
+fn ask(
+    cluster: &Contact,
+    connector: &Connector,
+    server: ServerId,
+    step: &Step,
+) -> Result<StepResult, CommandError> {
+    let reply = call_server(cluster, connector, server, STEP, &arguments_of(step))?;
+    let result = reply.and_then(|it| StepResult::from_bytes(it.get(1..)?).ok());
+    result.ok_or_else(|| CommandError::Refused(format!("{server} executes no calls")))
 }
 
 fn listed(servers: impl IntoIterator<Item = ServerId>) -> String {
@@ -265,7 +268,8 @@ pub fn decide(cluster: &Contact, decision: Decision) -> Result<String, CommandEr
     match is_confirmed {
         true => Ok(format!("{report}\nThe counted blocks are finished.")),
         false => Err(CommandError::Refused(format!(
-            "{report}\nNo data was changed. If {home} can never return, repeat the command with --yes."
+            "{report}\nNo data was changed. If {home} can never return, make sure that its hosts are stopped, and \
+             not just unreachable. Then repeat the command with --yes."
         ))),
     }
 }
@@ -297,11 +301,18 @@ pub fn readmit(
              accept this, and then check the data."
         )));
     }
+    // An interrupted `decide` leaves locks reserved. They come first, so that this command can be repeated.
+    let (connector, release) = (cluster.connector(), Step::Release(fenced.clone()));
+    for view in &status.servers {
+        if view.availability != Availability::Unavailable
+            && status.block_health(view).prepared_blocks > 0
+        {
+            ask(cluster, &connector, view.about.server, &release)?;
+        }
+    }
     for server in fenced {
         let call = DirectoryCall::Readmit(server);
-        let told = cluster
-            .connector()
-            .with(|client| client.tell_directory(&call));
+        let told = connector.with(|client| client.tell_directory(&call));
         told.map_err(CommandError::Call)?;
     }
     Ok(format!("readmitted {servers}"))

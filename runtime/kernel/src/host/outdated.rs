@@ -22,8 +22,8 @@ use std::time::Duration;
 
 /// Set in the id of a marker. The ids of servers count up from 1.
 const MARKER: u64 = 1 << 63;
-/// Time for which a host that has just started waits to learn which servers are fenced.
-const FENCES_TIMEOUT: Duration = Duration::from_secs(5);
+/// Time after which a host that has just started reports that it waits to learn which servers are fenced.
+const FENCES_OVERDUE: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Default)]
 pub(super) struct Outdated {
@@ -31,7 +31,8 @@ pub(super) struct Outdated {
     marker: Option<(ServerId, Time)>,
     /// Whether a marker has arrived since this host started.
     has_caught_up: bool,
-    /// Set when the first server that may be part of atomic blocks has been opened from its folder.
+    /// Set when the first server that may be part of atomic blocks has been opened from its folder: the time at
+    /// which to report the wait.
     fences_due: Option<Time>,
     awaits_fences: bool,
     /// The servers whose local folders appear to be unneeded.
@@ -50,15 +51,15 @@ impl Host {
 
     pub(super) fn note_opening(&mut self, entry: &Entry, stored: &Stored, now: Time) {
         if self.outdated.fences_due.is_none() && entry.takes_blocks() && !stored.is_empty() {
-            self.outdated.fences_due = Some(now + FENCES_TIMEOUT);
-            self.await_fences(now);
+            self.outdated.fences_due = Some(now + FENCES_OVERDUE);
+            self.await_fences();
         }
     }
 
-    fn await_fences(&mut self, now: Time) {
+    fn await_fences(&mut self) {
         let has_homes = || (self.shared().committed.entries()).any(|it| it.coordination.is_some());
         self.outdated.awaits_fences =
-            self.outdated.fences_due > Some(now) && !self.is_up_to_date() && has_homes();
+            self.outdated.fences_due.is_some() && !self.is_up_to_date() && has_homes();
     }
 
     /// Whether an operator may have fenced a local server while this host was down.
@@ -157,7 +158,15 @@ impl Host {
         now: Time,
         effects: &mut Vec<Effect>,
     ) -> Result<(), Fatal> {
-        self.await_fences(now);
+        self.await_fences();
+        if self.may_miss_fences() && self.outdated.fences_due <= Some(now) {
+            self.outdated.fences_due = Some(Time::NEVER);
+            effects.push(Effect::Note(
+                "this host takes no calls until it reaches the directory, because the cluster has atomic blocks \
+                 that an operator may have decided without it"
+                    .to_owned(),
+            ));
+        }
         let replicas = servers.iter().filter_map(|it| self.replicas.get(it));
         let alone = replicas.filter(|it| !it.is_quiet()).filter(|replica| {
             let status = replica.protocol_status();

@@ -319,9 +319,14 @@ impl Replica {
             }
             Step::ListOverdue(home) => self.list_overdue(home, environment),
             Step::Inquire(blocks) => self.inquire(&blocks, environment),
-            Step::Reserve(blocks, is_reserved) => {
-                self.reserve_locks(&blocks, is_reserved);
+            Step::Reserve(blocks) => {
+                self.reserve_locks(blocks.iter().filter_map(|it| agenda.lock_of(*it)), true);
                 self.inquire(&blocks, environment)
+            }
+            Step::Release(homes) => {
+                let locks = agenda.locks().filter(|it| homes.contains(&it.block.0));
+                self.reserve_locks(locks, false);
+                StepResult::Done
             }
             Step::Decide {
                 number,

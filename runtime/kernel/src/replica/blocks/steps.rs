@@ -33,7 +33,8 @@ fn key_of(step: &Step) -> Key {
         Step::Close
         | Step::ListOverdue(_)
         | Step::Inquire(_)
-        | Step::Reserve(..)
+        | Step::Reserve(_)
+        | Step::Release(_)
         | Step::Impose { .. } => Key::Other(None),
     }
 }

@@ -38,9 +38,11 @@ impl Replica {
         StepResult::Known(blocks.iter().map(knowledge).collect())
     }
 
-    pub(super) fn reserve_locks(&mut self, blocks: &[BlockId], is_reserved: bool) {
-        let agenda = self.agendas.live().cloned().unwrap_or_default();
-        let locks = blocks.iter().filter_map(|it| agenda.lock_of(*it));
+    pub(super) fn reserve_locks<'a>(
+        &mut self,
+        locks: impl Iterator<Item = &'a Arc<Lock>>,
+        is_reserved: bool,
+    ) {
         for lock in locks.filter(|it| it.is_reserved != is_reserved) {
             self.change_blocks(BlockChange::Lock(Arc::new(Lock {
                 is_reserved,
