@@ -183,7 +183,7 @@ fn function_in(program: &Program, entry: &str) -> Result<Option<FunctionId>, Str
     match named[..] {
         [] => Ok(None),
         _ if is_class() || entry == BLOBS => Ok(None),
-        _ if ["status", "docs"].contains(&entry) => Err(format!(
+        _ if ["ready", "status", "docs"].contains(&entry) => Err(format!(
             "`/{entry}` is a page of the gateway; rename the function"
         )),
         [id] if program.function(id).is_atomic => Ok(Some(id)),

@@ -82,6 +82,24 @@ fn mistakes_in_the_settings_name_their_line() {
 }
 
 #[test]
+fn function_cannot_take_the_path_of_a_page() {
+    let routes = include_str!("../../runtime/gateway/src/routes/pages.rs");
+    let paths = routes
+        .split("\"/")
+        .skip(1)
+        .filter_map(|it| it.split('"').next());
+    let names =
+        Vec::from_iter(paths.filter(|it| !it.is_empty() && it.chars().all(char::is_alphanumeric)));
+    assert!(names.contains(&"ready"));
+    for name in names {
+        let program = format!("{PROGRAM}\natomic void {name} (stock it) {{ it->sell (); }}");
+        let settings = format!("[gateway]\nexpose = ['{name}']");
+        let said = with(&program, &settings, "check .").expect_status(1).stderr;
+        assert!(said.contains("is a page of the gateway"), "{said}");
+    }
+}
+
+#[test]
 fn methods_of_a_blob_store_cannot_be_anonymous() {
     let program =
         "void main () { blob_store files = server blob_store tolerance (1) model crash; }";
