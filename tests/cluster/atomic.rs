@@ -369,9 +369,17 @@ fn home_that_returns_without_the_directory_serves_nobody() {
     bank.0
         .wait_for_log("takes no calls until it reaches the directory");
     assert_eq!(bank.try_step(1, home, &Step::ListOverdue(home)), None);
+    // As a leader, it would keep other replicas from serving.
+    assert_eq!(bank.0.status().server(home).unwrap().leader, None);
 
     bank.start(0, &FIRST);
+    until("a leader", || bank.0.status().server(home)?.leader);
     assert!(["100", "101"].contains(&&*bank.says("get other")));
+    let refused = cmsl_tests::run(bank.0.client_of(&FIRST, "repay"));
+    assert!(
+        refused.stderr.contains(&format!("{home} is fenced")),
+        "{refused:?}"
+    );
 }
 
 #[test]

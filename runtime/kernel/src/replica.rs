@@ -122,6 +122,8 @@ pub(crate) struct HostContext<'a> {
     pub lacks_disk_space: bool,
     /// Whether the host has just started, and has yet to learn which servers are fenced.
     pub may_miss_fences: bool,
+    /// Whether that has lasted so long that other hosts should lead.
+    pub are_fences_overdue: bool,
     /// Whether a Byzantine cluster waits for its methods to end, in order to switch to another build.
     pub is_upgrading: bool,
     pub stopping: &'a Stopping,
@@ -272,7 +274,7 @@ impl Replica {
         self.distribute(cx, &mut inner);
         self.perform(cx, &mut inner)?;
         self.finish_loading(cx)?;
-        self.note_disk(cx, &mut inner);
+        self.note_host(cx, &mut inner);
         self.drain(inner, cx)
     }
 

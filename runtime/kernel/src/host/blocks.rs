@@ -97,6 +97,10 @@ impl Host {
                 bad_cast("call both durable servers and servers in memory"),
                 false,
             ),
+            Some(entry) if entry.is_fenced() => (
+                Some(cmsl_object::raised(&format!("{participant} is fenced"))),
+                true,
+            ),
             // While it has blocks of its own, a lock may hold them up.
             Some(entry) if entry.is_deleted() => (
                 deleted(),
@@ -139,6 +143,9 @@ impl Host {
             &message
             && (self.shared().committed.entry(block.0)).is_some_and(|it| it.is_fenced())
         {
+            return Ok(());
+        }
+        if matches!(message, Message::Ask(Step::Prepare(_), _)) && self.may_miss_fences() {
             return Ok(());
         }
         let mut forwarded = None;

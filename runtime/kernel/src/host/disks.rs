@@ -93,7 +93,7 @@ impl Host {
         };
         effects.push(Effect::Log(level, line));
         effects.push(Effect::Heartbeat(self.heartbeat()));
-        self.visit_all(now, effects, Replica::watch_disk)
+        self.visit_all(now, effects, Replica::watch_host)
     }
 
     /// If `call` must be rejected for lack of disk space or memory, returns a substitute call whose

@@ -22,7 +22,8 @@ use std::time::Duration;
 
 /// Set in the id of a marker. The ids of servers count up from 1.
 const MARKER: u64 = 1 << 63;
-/// Time after which a host that has just started reports that it waits to learn which servers are fenced.
+/// Time after which a host that has just started gives up leading, if it has yet to learn which servers are
+/// fenced.
 const FENCES_OVERDUE: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Default)]
@@ -31,10 +32,10 @@ pub(super) struct Outdated {
     marker: Option<(ServerId, Time)>,
     /// Whether a marker has arrived since this host started.
     has_caught_up: bool,
-    /// Set when the first server that may be part of atomic blocks has been opened from its folder: the time at
-    /// which to report the wait.
+    /// Set when the first server that may be part of atomic blocks has been opened from its folder.
     fences_due: Option<Time>,
     awaits_fences: bool,
+    pub are_fences_overdue: bool,
     /// The servers whose local folders appear to be unneeded.
     unneeded: BTreeSet<ServerId>,
     /// Those of `unneeded` whose replicas have been closed since before the marker was sent.
@@ -60,6 +61,24 @@ impl Host {
         let has_homes = || (self.shared().committed.entries()).any(|it| it.coordination.is_some());
         self.outdated.awaits_fences =
             self.outdated.fences_due.is_some() && !self.is_up_to_date() && has_homes();
+    }
+
+    /// Leaves the servers to the leaders on other hosts while the wait for the directory is overdue.
+    fn tend_fences(&mut self, now: Time, effects: &mut Vec<Effect>) -> Result<(), Fatal> {
+        self.await_fences();
+        let are_overdue = self.may_miss_fences() && self.outdated.fences_due <= Some(now);
+        if std::mem::replace(&mut self.outdated.are_fences_overdue, are_overdue) == are_overdue {
+            return Ok(());
+        }
+        let note = match are_overdue {
+            true => {
+                "this host takes no calls until it reaches the directory, because the cluster has atomic \
+                     blocks that an operator may have decided without it"
+            }
+            false => "this host has reached the directory, and takes calls",
+        };
+        effects.push(Effect::Note(note.to_owned()));
+        self.visit_all(now, effects, Replica::watch_host)
     }
 
     /// Whether an operator may have fenced a local server while this host was down.
@@ -158,15 +177,7 @@ impl Host {
         now: Time,
         effects: &mut Vec<Effect>,
     ) -> Result<(), Fatal> {
-        self.await_fences();
-        if self.may_miss_fences() && self.outdated.fences_due <= Some(now) {
-            self.outdated.fences_due = Some(Time::NEVER);
-            effects.push(Effect::Note(
-                "this host takes no calls until it reaches the directory, because the cluster has atomic blocks \
-                 that an operator may have decided without it"
-                    .to_owned(),
-            ));
-        }
+        self.tend_fences(now, effects)?;
         let replicas = servers.iter().filter_map(|it| self.replicas.get(it));
         let alone = replicas.filter(|it| !it.is_quiet()).filter(|replica| {
             let status = replica.protocol_status();

@@ -73,6 +73,7 @@ impl Host {
             is_disk_full: self.disks.is_full(),
             lacks_disk_space,
             may_miss_fences,
+            are_fences_overdue: self.outdated.are_fences_overdue,
             is_upgrading: self.byzantine.as_ref().is_some_and(|it| it.is_upgrading),
             stopping: &self.stopping,
             pause: self.backups.pause(),

@@ -224,6 +224,7 @@ impl Bench {
             pause: super::Pause::None,
             lacks_disk_space: false,
             may_miss_fences: false,
+            are_fences_overdue: false,
             is_upgrading: false,
             stopping: &crate::host::stopping::Stopping::default(),
         };

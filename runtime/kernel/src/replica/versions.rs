@@ -31,8 +31,8 @@ pub(super) struct Versions {
     waits_after: Option<(u64, Option<Running>)>,
     /// Whether this host is about to stop.
     hands_over: bool,
-    /// Whether the replica's writes are waiting for free disk space.
-    is_disk_full: bool,
+    /// Whether the host waits for free disk space, or for the directory, before the replica can serve.
+    awaits_host: bool,
     /// The log index of the last command that was stored when the replica started. `review` runs
     /// once that command is applied, and not earlier, because the last commands may have repaired
     /// something that this program would reject.
@@ -66,7 +66,7 @@ impl Versions {
     fn may_serve(&self, committed: u64) -> MayServe {
         let gives_up_rollback =
             self.is_outdated() && (self.hands_over || self.share == ProgramMajority::Minority);
-        let is_blocked = self.is_disk_full || self.waits_after() == Some(committed);
+        let is_blocked = self.awaits_host || self.waits_after() == Some(committed);
         if self.fit.excludes() || gives_up_rollback || is_blocked {
             MayServe::No
         } else if self.hands_over {
@@ -167,16 +167,17 @@ impl Replica {
         self.drain(inner, cx)
     }
 
-    /// Steps down while the disk is full, and becomes eligible to lead again afterwards.
-    pub(crate) fn watch_disk(&mut self, cx: &mut HostContext<'_>) -> Result<(), Fatal> {
+    /// Steps down while the host cannot serve, and becomes eligible to lead again afterwards.
+    pub(crate) fn watch_host(&mut self, cx: &mut HostContext<'_>) -> Result<(), Fatal> {
         let mut inner = VecDeque::new();
-        self.note_disk(cx, &mut inner);
+        self.note_host(cx, &mut inner);
         self.drain(inner, cx)
     }
 
-    pub(super) fn note_disk(&mut self, cx: &HostContext<'_>, inner: &mut VecDeque<InternalInput>) {
+    pub(super) fn note_host(&mut self, cx: &HostContext<'_>, inner: &mut VecDeque<InternalInput>) {
         let yields = self.entry.properties().yields_on_full_disk;
-        self.versions.is_disk_full = cx.is_disk_full && !self.volatile && yields;
+        self.versions.awaits_host = (cx.is_disk_full && !self.volatile && yields)
+            || (cx.are_fences_overdue && self.entry.takes_blocks());
         self.update_may_serve(inner);
     }
 
