@@ -384,6 +384,33 @@ fn home_that_returns_without_the_directory_serves_nobody() {
 
 #[test]
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn fenced_server_leaves_a_removed_host_and_stays_fenced() {
+    let mut bank = Bank::with_single_replicas();
+    let home = bank.id("home");
+    bank.interrupt_a_transfer();
+    let words = format!("decide {} commit --yes", home.0);
+    let _ = bank.0.operate(&FIRST, &words).expect_status(0);
+    bank.start(1, &FIRST);
+
+    let _new_host = add_hosts(&bank.0, &FIRST, free_addresses(1));
+    until("the removal", || {
+        (bank.0.operate(&FIRST, "remove host2").status == Some(0)).then_some(())
+    });
+    until("the end of the removal", || {
+        bank.0.log(1).find("was removed")
+    });
+    bank.0.kill(1);
+    let refused = cmsl_tests::run(bank.0.client_of(&FIRST, "repay"));
+    assert!(
+        refused.stderr.contains(&format!("{home} is fenced")),
+        "{refused:?}"
+    );
+    let _ = (bank.0.operate(&FIRST, "readmit home --yes")).expect_status(0);
+    assert!(["99", "100"].contains(&&*bank.says("get home")));
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn readmission_undoes_an_interrupted_decision() {
     let mut bank = Bank::with_single_replicas();
     let (home, other) = (bank.id("home"), bank.id("other"));
