@@ -155,6 +155,7 @@ fn backup_can_leave_out_one_partition_and_says_so() {
     new.await_status("1 of 4 partitions missing for good");
     new.await_status(&format!("3 partitions, {keys} keys"));
     // The server is found by its name, although the missing partition is the first.
+    assert_eq!(new.says("audit"), format!("{keys} {keys}"));
     new.says("later bo 100000");
     new.await_status("timers: 1");
 }
@@ -186,9 +187,17 @@ fn commands_treat_the_partitions_as_one_server() {
     assert_eq!(shop.says("audit"), "100 100");
 
     let one = partitions(&status)[2].about.server.0;
-    let refused = shop.0.operate(&FIRST, &format!("delete {one}")).stderr;
-    assert!(refused.contains("all 4 partitions"), "{refused}");
-    shop.kernel("delete carts --yes");
+    let all = format!("{}-{}", one - 2, one + 1);
+    let refusal = |words: &str| shop.0.operate(&FIRST, words).expect_status(125).stderr;
+    let refused = refusal(&format!("delete {one} --yes"));
+    assert!(
+        refused.contains(&format!("kernel delete {all}")),
+        "{refused}"
+    );
+    refusal(&format!("delete {}-{one} --yes", one - 2));
+    assert!(refusal("delete carts").contains("all 4 partitions"));
+    assert_eq!(shop.says("audit"), "100 100");
+    shop.kernel(&format!("delete {all} --yes"));
     until("no partition", || {
         partitions(&shop.0.status()).is_empty().then_some(())
     });

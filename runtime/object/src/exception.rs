@@ -345,6 +345,12 @@ impl Raised {
         matches!(&self.0.cause, Cause::Predefined(known, _) if *known == kind)
     }
 
+    /// Whether a call has failed because `server` no longer exists.
+    pub(crate) fn reports_deletion_of(&self, server: cmsl_base::identity::ServerId) -> bool {
+        matches!(&self.0.cause, Cause::Predefined(Predefined::ServerFailed, why)
+            if why.starts_with(&format!("{server} was deleted")))
+    }
+
     /// Removes the position, unless a server sent it. A line number in the runtime cannot be mapped
     /// to the program's source.
     pub fn without_runtime_position(mut self) -> Raised {

@@ -24,7 +24,7 @@ pub fn delete(
     confirmation: Confirmation,
 ) -> Result<String, CommandError> {
     let status = status_of(cluster, &cluster.access())?;
-    let view = named(&status, name)?;
+    let view = whole_server(&status, name)?;
     let (server, title) = (view.about.server, view.title());
     if server == ServerId::DIRECTORY {
         return Err(CommandError::Refused(
@@ -53,6 +53,33 @@ pub fn delete(
         told.map_err(CommandError::Call)?;
     }
     Ok(format!("deleted {title} ({servers})"))
+}
+
+/// Finds a server by its name, class or number, or a keyed server by the range of its partitions' numbers.
+/// Refuses the number of one partition, because the operator may expect the others to survive.
+fn whole_server<'a>(status: &'a ClusterStatus, name: &str) -> Result<&'a ServerView, CommandError> {
+    let range = |view: &ServerView| {
+        let keyed = status.partition(view).filter(|it| it.count > 1)?;
+        let last = keyed.first.0 + u64::from(keyed.count) - 1;
+        Some(format!("{}-{last}", keyed.first.0))
+    };
+    let view = match named(status, name) {
+        Err(missing @ CommandError::NoSuchServer(_)) => {
+            let mut all = status.servers.iter();
+            return (all.find(|it| range(it).as_deref() == Some(name))).ok_or(missing);
+        }
+        found => found?,
+    };
+    let is_number = view.about.name.as_deref() != Some(name) && view.about.class != name;
+    match range(view) {
+        Some(range) if is_number => Err(CommandError::Refused(format!(
+            "{} is a partition of {}, and cannot be deleted alone. Nothing was changed. To delete all \
+             partitions with their data, run `kernel delete {range}`.",
+            view.about.server,
+            view.title()
+        ))),
+        _ => Ok(view),
+    }
 }
 
 /// Returns the server or its partitions if they are unavailable, and so cannot finish their atomic blocks.

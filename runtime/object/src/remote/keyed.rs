@@ -185,16 +185,22 @@ impl KeyedServer {
             )?);
         }
         let (mut found, mut bound, mut failure) = (Vec::new(), None::<Text>, None);
+        let mut deleted = Vec::new();
         // Every reply is taken, so that the client can release it.
-        for reply in replies {
+        for (partition, reply) in self.partitions.ids().zip(replies) {
             match reply.result(cx) {
                 Ok(keys) => {
                     let last = keys.iter().nth(quota - 1).cloned();
                     bound = bound.into_iter().chain(last).min();
                     found.extend(keys.iter().cloned());
                 }
+                Err(raised) if raised.reports_deletion_of(partition) => deleted.push(raised),
                 Err(raised) => failure = failure.or(Some(raised)),
             }
+        }
+        // A partition that a backup has left out has no keys, and must not hide those of the others.
+        if deleted.len() == self.partitions.count() as usize {
+            failure = deleted.into_iter().next();
         }
         if let Some(raised) = failure {
             return Err(raised);
