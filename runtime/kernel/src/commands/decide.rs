@@ -297,8 +297,8 @@ pub fn readmit(
     if confirmation == Confirmation::Missing {
         return Err(CommandError::Refused(format!(
             "`kernel decide` has ended atomic blocks without {servers}, where they may have ended otherwise. \
-             Such a block has taken effect only in part. Nothing was changed. Repeat the command with --yes to \
-             accept this, and then check the data."
+             Such a block has taken effect only in part, and may run again if its caller repeats it. Nothing \
+             was changed. Repeat the command with --yes to accept this, and then check the data."
         )));
     }
     // An interrupted `decide` leaves locks reserved. They come first, so that this command can be repeated.

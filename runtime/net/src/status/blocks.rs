@@ -41,6 +41,9 @@ impl ClusterStatus {
                 Some(it) if self.block_health(it).open_blocks == 0 => {
                     "does not know them; see `kernel decide`"
                 }
+                Some(_) if view.availability == Availability::Unavailable => {
+                    "finishes them when this server is available"
+                }
                 Some(_) => "has yet to finish them; if this lasts, see `kernel decide`",
             };
             format!("atomic blocks hold locks, and their home, {home}, {why}")

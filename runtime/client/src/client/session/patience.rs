@@ -16,7 +16,8 @@ const _: () = assert!(WAIT_MAX.as_millis() < IDLE_GAP.as_millis());
 
 /// Returns the error message for a caller whose timeout has expired.
 pub(super) fn no_response(server: ServerId, waited: Duration) -> String {
-    let (name, seconds) = (name_of(server), waited.as_secs_f64());
+    let name = name_of(server);
+    let seconds = (waited.as_secs_f64() * 1e3).round() / 1e3;
     format!("{name} did not respond within {seconds} s")
 }
 
