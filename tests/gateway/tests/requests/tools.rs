@@ -46,7 +46,7 @@ fn generated_clients_round_trip_every_type() {
 #[test]
 #[ignore = "needs .ci/clients"]
 fn schemathesis_finds_no_server_error_and_no_mismatch() {
-    let zoo = Zoo::start();
+    let zoo = Zoo::with([ZOO; 3], "fuzzing");
     succeeded(
         tool(&zoo, "openapi-spec-validator")
             .arg("zoo/openapi.json")
