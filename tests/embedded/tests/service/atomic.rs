@@ -427,6 +427,33 @@ async fn deleted_home_still_tells_a_participant_that_was_down() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+async fn restarted_home_still_tells_a_participant_that_was_down() {
+    let mut committed = 0;
+    for microseconds in (0..10).map(|it| it * 2000) {
+        let (cluster, [home, other]) = apart().await;
+        let absent = JournalClient::create(&cluster).hosts(["host3"]);
+        let others = [other, absent.await.unwrap()];
+        append_each(&cluster, &home, &others, 2).await.unwrap();
+        let block = tokio::spawn(append_each(&cluster, &home, &others, 3));
+        cluster.advance(SECOND / 1_000_000 * microseconds).await;
+        cluster.kill("host3");
+        let has_committed = block.await.unwrap().is_ok();
+        cluster.advance(5 * SECOND).await;
+        cluster.kill("host1");
+        cluster.restart("host1");
+        cluster.restart("host3");
+        for journal in &others {
+            let numbers = journal.numbers().timeout(60 * SECOND).await.unwrap();
+            assert_eq!(numbers.contains(&3), has_committed);
+        }
+        committed += u32::from(has_committed);
+        cluster.finish();
+    }
+    assert!((1..10).contains(&committed), "{committed}");
+}
+
+#[tokio::test]
 async fn leader_without_a_quorum_does_not_vote_for_a_block() {
     let cluster = testing::cluster(5).await;
     let home = JournalClient::create(&cluster).hosts(["host4"]);
