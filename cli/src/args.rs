@@ -54,6 +54,8 @@ pub enum Command {
     Run(Run),
     /// Install or upgrade a program on several machines, over ssh.
     Deploy(Deploy),
+    /// Run the tests of a program, each on a simulated cluster.
+    Test(Test),
     /// Test a program in the deterministic simulator, which injects faults.
     Sim(Sim),
     /// Edit the source code to turn objects of a class into fault-tolerant servers.
@@ -73,7 +75,7 @@ pub enum Command {
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
-  cmsl new auction            create ./auction with cmsl.toml, src/main.cmsl and a test
+  cmsl new auction            create ./auction with cmsl.toml, src/main.cmsl and tests
   cd auction && cmsl run .")]
 pub struct New {
     /// The folder to create; its last component becomes the program's name.
@@ -276,6 +278,9 @@ pub struct Sim {
     /// A source file, or a folder with a cmsl.toml.
     #[arg(value_name = "FILE", required_unless_present = "replay", value_hint = ValueHint::AnyPath)]
     pub file: Option<PathBuf>,
+    /// Run the test with this name in place of main.
+    #[arg(long, value_name = "NAME", conflicts_with = "arguments")]
+    pub test: Option<String>,
     /// The random seed, which determines the whole run (default: 1).
     #[arg(long, value_name = "N")]
     pub seed: Option<u64>,
@@ -329,6 +334,54 @@ pub struct Sim {
     /// Arguments for the program.
     #[arg(last = true, value_name = "ARGS")]
     pub arguments: Vec<String>,
+}
+
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  cmsl test                        run the tests of the project in this folder
+  cmsl test . refund               only those whose names contain `refund`
+  cmsl test . --seeds 1..50        also run each under 50 sets of random faults
+  cmsl test . --junit tests.xml    also write the results for a CI system
+
+A test is written as `test \"NAME\" { … }`, in any file of the program or of its folder `tests`.
+The exit status is 0 if all tests pass, 1 if one fails, and 125 if the source code has errors.")]
+pub struct Test {
+    /// A source file, or a folder with a cmsl.toml.
+    #[arg(value_name = "FILE", default_value = ".", value_hint = ValueHint::AnyPath)]
+    pub file: PathBuf,
+    /// Run only the tests whose names contain one of these strings.
+    #[arg(value_name = "FILTER")]
+    pub filters: Vec<String>,
+    /// A filter must equal the whole name.
+    #[arg(long)]
+    pub exact: bool,
+    /// List the tests without running them.
+    #[arg(long, conflicts_with_all = ["seeds", "junit"])]
+    pub list: bool,
+    /// Also show what the tests that pass have printed.
+    #[arg(long)]
+    pub show_output: bool,
+    /// Also run each test with the faults of these seeds, including the last.
+    #[arg(long, value_name = "FIRST..LAST", value_parser = seeds)]
+    pub seeds: Option<RangeInclusive<u64>>,
+    /// Write the results to this file as JUnit XML.
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
+    pub junit: Option<PathBuf>,
+    /// The number of hosts (default: `hosts` in cmsl.toml, or 4).
+    #[arg(long, value_name = "N", value_parser = hosts)]
+    pub hosts: Option<u16>,
+    /// Simulate a Byzantine cluster that tolerates T faulty hosts. 0 simulates an ordinary
+    /// cluster (default: Byzantine if the program needs it).
+    #[arg(long, value_name = "T", value_parser = faulty_hosts_or_none)]
+    pub byzantine: Option<u16>,
+    /// Simulate an external address: Rust code that connects to it reads the contents of FILE.
+    #[arg(long, value_name = "ADDRESS=FILE", value_parser = recording)]
+    pub outside: Vec<Recording>,
+    /// The time limit for a test, without the time that is skipped: 90s, 10m (the default), 1h.
+    #[arg(long = "for", value_name = "TIME", value_parser = seconds, default_value = "10m")]
+    #[arg(hide_default_value = true)]
+    pub at_most: u64,
 }
 
 /// Parses `FIRST..LAST`.

@@ -15,6 +15,7 @@ mod replicate;
 mod run;
 mod sim;
 mod status;
+mod test;
 
 use crate::args::{Arguments, Command};
 use crate::failure::exit;
@@ -30,6 +31,7 @@ pub fn main() -> ExitCode {
     let outcome = match &arguments.command {
         Command::Run(run) => return run::run(run),
         Command::Sim(sim) => return sim::sim(sim),
+        Command::Test(test) => return test::test(test),
         Command::Lsp(_) => return lsp::lsp(),
         Command::New(new) => new::new(new),
         Command::Check(check) => check::check(check),

@@ -16,9 +16,9 @@ pub use stored::{misfits, schema};
 use crate::args::MessageFormat;
 use crate::failure::Failure;
 use crate::project::{MANIFEST, Project};
-use cmsl_codegen::Loaded;
 use cmsl_codegen::emit::{InvalidRust, SourceMap};
 use cmsl_codegen::ir::Program;
+use cmsl_codegen::{Loaded, Tests};
 use cmsl_parser::diagnostic::{self, Colours, Diagnostic};
 use cmsl_parser::{Sources, Span};
 use cmsl_runtime::schema::Schema;
@@ -57,6 +57,11 @@ pub struct Origin {
 impl Origin {
     pub fn program(&self) -> &Program {
         &self.program
+    }
+
+    /// Returns the name of the file that a span is in.
+    pub fn file(&self, span: Span) -> &str {
+        self.sources.source(span.file).name()
     }
 
     /// Formats a source location for messages.
@@ -120,6 +125,29 @@ pub fn check(
     format: MessageFormat,
 ) -> Result<(Program, Loaded), Failure> {
     checked_with(project, deployed, format, &BTreeMap::new())
+}
+
+/// Reports the diagnostics that the tests add to those of `program`, which has left them out.
+pub fn check_tests(
+    program: &Program,
+    loaded: &Loaded,
+    format: MessageFormat,
+) -> Result<(), Failure> {
+    if program.omitted_tests.is_empty() {
+        return Ok(());
+    }
+    let (_, mut found) =
+        cmsl_codegen::check_with(&loaded.sources, &loaded.files, &[], Tests::Included);
+    let is_in =
+        |test: &Span, it: Span| test.file == it.file && test.range().contains(&it.range().start);
+    found.retain(|it| {
+        it.is_error()
+            || program
+                .omitted_tests
+                .iter()
+                .any(|test| is_in(test, it.span))
+    });
+    report(loaded, &found, format)
 }
 
 /// Checks the program with the contents of some files replaced by `texts`.
@@ -186,7 +214,8 @@ fn checked_with(
     let bytes = read(&root).map_err(|why| Failure::file("read", &root, &why))?;
     let mut loaded = cmsl_codegen::load(&root, bytes, &mut read);
     let mut diagnostics = std::mem::take(&mut loaded.diagnostics);
-    let (mut program, found) = cmsl_codegen::check(&loaded.sources, &loaded.files, &diagnostics);
+    let (mut program, found) =
+        cmsl_codegen::check_with(&loaded.sources, &loaded.files, &diagnostics, project.tests);
     diagnostics.extend(found);
     if let (Some(program), Some(file)) = (&mut program, &project.extern_file)
         && let Ok(files) = externs::read(file)

@@ -7,6 +7,7 @@ mod settings;
 pub use settings::{Dependency, Gateway, HOSTS_MAX, MANIFEST, is_name};
 
 use crate::failure::Failure;
+use cmsl_codegen::Tests;
 use settings::Settings;
 use std::collections::BTreeMap;
 use std::fs;
@@ -38,6 +39,7 @@ pub struct Project {
     /// Whether `cmsl deploy` also keeps the program's `main` running, in addition to the hosts.
     pub service: bool,
     pub gateway: Option<Gateway>,
+    pub tests: Tests,
 }
 
 impl Project {
@@ -47,6 +49,30 @@ impl Project {
             "{} exposes nothing over HTTP; add `[gateway]` and `expose = [\"CLASS\"]` to its {MANIFEST}",
             self.name
         ))
+    }
+
+    /// Returns the program that consists of the tests in `source` and in the files that it imports.
+    pub fn for_tests(&self, source: &Path) -> Self {
+        Self {
+            name: crate_name(&format!("{}-tests", self.name)),
+            source: source.to_owned(),
+            tests: Tests::Included,
+            ..self.clone()
+        }
+    }
+
+    /// Returns the source files in the project's folder `tests`, in alphabetical order.
+    pub fn test_files(&self) -> Result<Vec<PathBuf>, Failure> {
+        let folder = self.folder.join("tests");
+        let entries = match fs::read_dir(&folder) {
+            Err(_) if !folder.is_dir() => return Ok(Vec::new()),
+            entries => entries.and_then(|all| all.map(|it| Ok(it?.path())).collect()),
+        };
+        let mut files: Vec<PathBuf> =
+            entries.map_err(|why| Failure::file("read", &folder, &why))?;
+        files.retain(|it| it.extension().is_some_and(|it| it == "cmsl") && it.is_file());
+        files.sort();
+        Ok(files)
     }
 
     /// Opens the project at `path`: a `.cmsl` file, a `cmsl.toml`, or a folder that contains one.
@@ -93,6 +119,7 @@ impl Project {
             byzantine: None,
             service: false,
             gateway: None,
+            tests: Tests::Omitted,
         })
     }
 }
@@ -135,6 +162,7 @@ fn folder(absolute: &Path, shown: &Path) -> Result<Project, Failure> {
         byzantine: settings.byzantine,
         service: settings.service,
         gateway: settings.gateway,
+        tests: Tests::Omitted,
     })
 }
 

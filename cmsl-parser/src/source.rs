@@ -184,6 +184,12 @@ pub(crate) fn decode(mut bytes: Vec<u8>) -> (String, Option<InvalidText>) {
     if bytes.starts_with(b"\xef\xbb\xbf") {
         bytes.drain(..3);
     }
+    // Classic Mac OS ended lines with a carriage return. Next to line feeds, it is only white space.
+    if !bytes.trim_ascii_end().contains(&b'\n') && !bytes.ends_with(b"\r\n") {
+        for byte in bytes.iter_mut().filter(|byte| **byte == b'\r') {
+            *byte = b'\n';
+        }
+    }
     let (text, damage) = match String::from_utf8(bytes) {
         Ok(text) => (text, None),
         Err(error) => {

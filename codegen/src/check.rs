@@ -9,6 +9,7 @@ mod backoff;
 mod cells;
 mod construction;
 mod consts;
+mod copies;
 mod deadlock;
 mod effects;
 mod hosts;
@@ -47,6 +48,7 @@ pub(crate) fn run(checker: &mut Checker<'_>) {
     sharing::warn(checker, &rejected);
     storable::check(checker);
     reads::check(checker);
+    copies::check(checker);
     cells::check(checker);
     backoff::check(checker);
     waiting::check(checker);

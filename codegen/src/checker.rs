@@ -22,7 +22,7 @@ use crate::ir::{ClassId, ConstructorId, FunctionId, Module, ModuleId, Program};
 pub(crate) use bodies::Bodies;
 pub(crate) use damage::SyntaxDamage;
 pub(crate) use facts::{
-    BlockFacts, Call, ClassPart, Facts, Nondeterminism, Receiver, Replicated, Write,
+    BlockFacts, Call, ClassPart, Copier, Facts, Nondeterminism, Receiver, Replicated, Write,
 };
 pub(crate) use symbols::{Member, Members, ModuleScope, Scope, Symbol};
 pub(crate) use syntax::{ClassSource, GlobalSource, GlobalState, OutOfLine, Source, TypedefState};
@@ -39,6 +39,10 @@ pub(crate) struct Checker<'a> {
     pub sources: &'a Sources,
     pub program: Program,
     pub diagnostics: Vec<Diagnostic>,
+    /// Whether the tests are left out of the program.
+    pub omits_tests: bool,
+    /// The name of each test with its module, to find duplicates.
+    pub test_names: BTreeMap<String, Span>,
     /// The current recursion depth of typedef resolution.
     pub typedef_depth: usize,
     errors: usize,

@@ -35,8 +35,8 @@ pub use effects::Effects;
 pub(crate) use expr::typed;
 pub use expr::{
     Accept, BinaryOp, CallTarget, Comparison, Conversion, Dispatch, Expr, ExprKind, FaultModel,
-    Layout, Link, LinkOp, Literal, Place, PlaceRoot, PlaceStep, Protocol, ServerCreation, Shape,
-    StepKind, StepOp, Template, TemplatePiece, Timeout, Timer, UnaryOp,
+    Layout, Level, Link, LinkOp, Literal, Place, PlaceRoot, PlaceStep, Protocol, ServerCreation,
+    Shape, StepKind, StepOp, Template, TemplatePiece, Timeout, Timer, UnaryOp,
 };
 pub use gateway::{Exposed, Gateway, GatewaySettings};
 pub use items::{

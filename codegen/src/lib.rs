@@ -46,4 +46,4 @@ pub use load::{Loaded, load};
 #[doc(hidden)]
 pub use package::package;
 #[doc(hidden)]
-pub use passes::check;
+pub use passes::{Tests, check, check_with};

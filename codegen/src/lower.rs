@@ -19,6 +19,7 @@ mod certainty;
 mod collection;
 mod constant;
 mod convert;
+mod copies;
 mod create;
 mod decimal;
 mod defaults;
@@ -98,6 +99,8 @@ pub(crate) struct Lower<'c, 'a> {
     unknown: BTreeSet<String>,
     /// The number of enclosing `catch` blocks.
     catches: usize,
+    /// The operations that are valid only if they become decimal, each with its error otherwise.
+    awaits_decimal: Vec<(Span, Diagnostic)>,
     facts: Facts,
 }
 
@@ -123,11 +126,15 @@ impl<'c, 'a> Lower<'c, 'a> {
             host_variables: BTreeMap::new(),
             unknown: BTreeSet::new(),
             catches: 0,
+            awaits_decimal: Vec::new(),
             facts: Facts::default(),
         }
     }
 
     fn report(&mut self, diagnostic: Diagnostic) {
+        if self.follows_from_awaited(&diagnostic) {
+            return self.finish_decimals();
+        }
         self.checker.report(diagnostic);
     }
 
@@ -181,6 +188,12 @@ impl<'c, 'a> Lower<'c, 'a> {
         let label = Label(self.labels);
         self.labels += 1;
         label
+    }
+}
+
+impl Drop for Lower<'_, '_> {
+    fn drop(&mut self) {
+        self.finish_decimals();
     }
 }
 

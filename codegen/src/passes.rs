@@ -25,7 +25,28 @@ pub fn check(
     files: &[ast::File],
     form: &[Diagnostic],
 ) -> (Option<Program>, Vec<Diagnostic>) {
+    check_with(sources, files, form, Tests::Omitted)
+}
+
+/// Whether the tests in the source code are part of a program.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Tests {
+    /// The program is the same as if they had not been written.
+    Omitted,
+    /// If there are any, the program runs one of them in place of `main`.
+    Included,
+}
+
+/// Like [`check`], which leaves the tests out.
+#[must_use]
+pub fn check_with(
+    sources: &Sources,
+    files: &[ast::File],
+    form: &[Diagnostic],
+    tests: Tests,
+) -> (Option<Program>, Vec<Diagnostic>) {
     let mut checker = Checker::new(sources, SyntaxDamage::new(sources, files, form));
+    checker.omits_tests = tests == Tests::Omitted;
     if checker.form.has_too_many_errors() {
         return (None, Vec::new());
     }

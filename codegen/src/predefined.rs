@@ -7,7 +7,7 @@ mod table;
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
-use crate::ir::{Builtin, Mutation, Template, Type, Types};
+use crate::ir::{Builtin, Mutation, StepOp, Template, Type, Types};
 use signature::Signature;
 pub(crate) use signature::{Bindings, Bound};
 
@@ -31,6 +31,8 @@ pub(crate) enum Implementation {
     Call(Builtin),
     /// A method that changes its collection, and is therefore a statement.
     Change(Mutation),
+    /// A method that removes an element from its list and returns it.
+    Take(StepOp),
     Formats(Template),
     SortBy,
 }

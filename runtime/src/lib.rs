@@ -14,8 +14,6 @@
 #[cfg(feature = "host")]
 pub mod embed;
 #[cfg(feature = "host")]
-mod operands;
-#[cfg(feature = "host")]
 #[doc(hidden)]
 pub mod prelude;
 #[cfg(feature = "host")]

@@ -1,8 +1,8 @@
 //! Everything that generated code imports from the runtime.
 
-pub use crate::operands::Operands as _;
 pub use cmsl_client::Model;
 pub use cmsl_client::call::{method, read_only};
+pub use cmsl_object::Traced as _;
 pub use cmsl_object::limits::in_time;
 pub use cmsl_object::outside::Outside;
 pub use cmsl_object::value::{

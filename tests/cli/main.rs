@@ -26,6 +26,7 @@ mod replicate;
 mod run;
 mod sim;
 mod stored;
+mod test;
 mod time;
 mod usage;
 mod versions;

@@ -3,19 +3,14 @@
 use cmsl_tests::Cmsl;
 
 #[test]
-fn a_new_folder_holds_settings_a_program_and_a_test() {
+fn a_new_folder_holds_settings_and_a_program() {
     let folder = tempfile::tempdir().unwrap();
     let _ = Cmsl::new(["new", "auction"])
         .current_dir(&folder)
         .run()
         .expect_status(0);
     let auction = folder.path().join("auction");
-    for file in [
-        "cmsl.toml",
-        "src/main.cmsl",
-        "src/counter.cmsl",
-        "tests/counter.cmsl",
-    ] {
+    for file in ["cmsl.toml", "src/main.cmsl", "src/counter.cmsl"] {
         assert!(auction.join(file).exists(), "{file}");
     }
     let settings = std::fs::read_to_string(auction.join("cmsl.toml")).unwrap();
@@ -58,7 +53,7 @@ fn invalid_name_is_rejected() {
 }
 
 #[test]
-fn the_new_program_and_its_test_run() {
+fn the_new_program_runs() {
     let folder = tempfile::tempdir().unwrap();
     let _ = Cmsl::new(["new", "auction"])
         .current_dir(&folder)
@@ -73,5 +68,4 @@ fn the_new_program_and_its_test_run() {
         run("."),
         "refused: the amount must not be negative\napples: 30\n"
     );
-    assert_eq!(run("tests/counter.cmsl"), "");
 }

@@ -97,6 +97,15 @@ const CONSTRUCTS: &[Construct] = &[
             list(n, |i| i.to_string())
         )
     }),
+    ("assertion arguments", |n| {
+        let (holes, values) = ("{} ".repeat(n), list(n, |i| i.to_string()));
+        format!("void f () {{ assert (true, \"{holes}\", {values}); }}")
+    }),
+    ("tests", |n| {
+        (0..n)
+            .map(|i| format!("test \"t {i}\" {{ assert (true); }}\n"))
+            .collect()
+    }),
     ("contracts", |n| {
         let (pre, post) = ("pre (a > 1) ".repeat(n / 2), "post (a > 1) ".repeat(n / 2));
         format!("int f (int a) {pre}{post} {{ return a; }}")
@@ -294,6 +303,7 @@ const REPEATED: &[(&str, &str)] = &[
     ("case_value", ""),
     ("operand", ""),
     ("arguments", "parameters"),
+    ("assert_statement", "assertion arguments"),
     ("server", ""),
     ("block", "blocks"),
     ("plain", ""),

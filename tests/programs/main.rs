@@ -4,7 +4,7 @@
 //! declarations, if any, is in `NAME.rs`. Comments at the top of a program set options:
 //!
 //! - `// args: …` gives the arguments, and `// status: …` the exit status (default 0);
-//! - `// stderr: …` gives a string that must occur on standard error;
+//! - `// stderr: …` gives a string that must occur on standard error, after any earlier one;
 //! - `// hosts: 1` or `// hosts: 4` restricts the program to that number of hosts;
 //! - `// not byzantine: …` names the rule that changes the output under `model byzantine`;
 //! - `// not logical: …` names the rule that excludes `protocol logical`.

@@ -39,6 +39,7 @@ fn check_one(path: &Path, arguments: &Check) -> Result<(), Failure> {
         (None, None) => None,
     };
     let (program, loaded) = front::check(&project, deployed.as_ref(), arguments.message_format)?;
+    front::check_tests(&program, &loaded, arguments.message_format)?;
     front::warn_of_direct_uses(&project, arguments.message_format)?;
     if arguments.effects {
         effects(&program, &loaded, arguments.message_format)?;

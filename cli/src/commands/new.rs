@@ -8,7 +8,6 @@ use crate::{cache, say};
 const SETTINGS: &str = include_str!("new/cmsl.toml");
 const COUNTER: &str = include_str!("new/counter.cmsl");
 const MAIN: &str = include_str!("new/main.cmsl");
-const TEST: &str = include_str!("new/test.cmsl");
 
 /// Creates the project. Fails if the path exists and is not an empty folder.
 pub fn new(arguments: &New) -> Result<(), Failure> {
@@ -36,11 +35,10 @@ pub fn new(arguments: &New) -> Result<(), Failure> {
     cache::write(&folder.join(MANIFEST), &SETTINGS.replace("NAME", name))?;
     cache::write(&folder.join("src/counter.cmsl"), COUNTER)?;
     cache::write(&folder.join("src/main.cmsl"), MAIN)?;
-    cache::write(&folder.join("tests/counter.cmsl"), TEST)?;
     say::note("created", folder.display());
     let enter = folder.display();
     say::help(format!(
-        "cd {enter} && cmsl run .    (to run its test: cmsl run tests/counter.cmsl)"
+        "cd {enter} && cmsl run .    (to run its tests: cmsl test)"
     ));
     Ok(())
 }

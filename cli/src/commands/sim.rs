@@ -4,29 +4,28 @@
 //! fails, this module *shrinks* its faults to those needed to reproduce the failure, and reports that
 //! smaller run.
 
+pub(super) mod compiled;
 mod example;
-mod replay;
-mod runs;
-mod seeds;
+pub(super) mod replay;
+pub(super) mod runs;
+pub(super) mod seeds;
 mod shrink;
 mod step;
+pub(super) mod suite;
 
 use crate::args::{MessageFormat, Sim};
 use crate::cache::Cache;
-use crate::cargo::Profile;
 use crate::failure::{Failure, exit};
-use crate::preflight::preflight;
 use crate::project::Project;
-use crate::shape::Shape;
-use crate::{build, front, say};
-use cmsl_codegen::report::catches_failed_calls;
+use crate::{front, say};
+use compiled::Compiled;
 use example::Example;
 use replay::Plan;
 use runs::{Output, Patience, Run, Runs};
 use std::process::ExitCode;
 
 /// Exit status if a run has failed.
-const FOUND: u8 = 1;
+pub(super) const FOUND: u8 = 1;
 
 /// Builds and simulates the program. Returns the simulator's exit status, or that of a failure
 /// outside the simulation.
@@ -35,37 +34,15 @@ pub fn sim(arguments: &Sim) -> ExitCode {
 }
 
 fn attempt(arguments: &Sim) -> Result<u8, Failure> {
-    let mut plan = Plan::of(arguments)?;
+    let plan = Plan::of(arguments)?;
     let project = Project::open(&plan.program)?;
     front::warn_of_direct_uses(&project, MessageFormat::Human)?;
     let cache = Cache::open()?;
-    // A simulation has no HTTP callers.
-    let (whole, project) = (
-        project.clone(),
-        Project {
-            gateway: None,
-            ..project
-        },
-    );
-    let generated = front::compile(&project, &cache.runtime()?)?;
-    let origin = generated.origin.as_ref();
-    let Shape {
-        hosts,
-        byzantine: tolerance,
-    } = Shape::choose(
-        plan.asked,
-        None,
-        Some(&whole),
-        origin.map(|it| it.program()),
-    )?;
-    plan.settle(hosts, tolerance)?;
-    preflight(&project, &generated, usize::from(hosts), tolerance, &[])?;
-    let executable = build::executable(&generated, &project, &cache, Profile::Simulation)?;
-    // A call that fails would only end a program that cannot catch the exception, and waste the run.
-    if plan.faults == "all" && origin.is_some_and(|it| !catches_failed_calls(it.program())) {
-        "delays".clone_into(&mut plan.faults);
-    }
-    let runs = Runs::new(plan, executable, hosts, project.folder.clone())?;
+    let compiled = match &plan.test {
+        Some(test) => suite::containing(test, &project, &plan.program, &cache)?,
+        None => Compiled::of(project, &cache)?,
+    };
+    let runs = compiled.build(plan, &cache)?.runs()?;
     if arguments.step {
         return step::walk(&runs).map(|()| 0);
     }
@@ -73,7 +50,12 @@ fn attempt(arguments: &Sim) -> Result<u8, Failure> {
         return run_once(&runs, arguments);
     }
     let seed = runs.plan.seed;
-    let summary = seeds::run_all(&runs, arguments.seeds.clone().unwrap_or(seed..=seed))?;
+    let seeds = arguments.seeds.clone().unwrap_or(seed..=seed);
+    say::note(
+        "simulating",
+        format!("seeds {} to {}", seeds.start(), seeds.end()),
+    );
+    let summary = seeds::run_all(&runs, seeds)?;
     if arguments.json {
         say::print(&format!("{:#}\n", summary.json()))?;
     } else {

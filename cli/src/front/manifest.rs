@@ -104,6 +104,7 @@ mod tests {
     fn manifest_lists_the_runtime_and_user_dependencies() {
         let dependency: Table = "version = '1.1'\ndefault-features = false".parse().unwrap();
         let project = Project {
+            tests: cmsl_codegen::Tests::Omitted,
             folder: PathBuf::from("/x"),
             name: "atc".into(),
             source: PathBuf::from("/p/main.cmsl"),

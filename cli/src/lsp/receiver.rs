@@ -232,7 +232,11 @@ impl<'p> Scope<'p> {
             classes.map(|(at, item)| (item.name.as_str(), Entity::Class(ClassId::at(at))));
         let typedefs = program.typedefs.iter().enumerate();
         let typedefs = typedefs.map(|(at, item)| (item.name.as_str(), Entity::Typedef(at)));
-        let functions = program.functions.iter().enumerate();
+        let functions = program
+            .functions
+            .iter()
+            .enumerate()
+            .filter(|(_, it)| !it.is_test);
         let functions =
             functions.map(|(at, item)| (item.name.as_str(), Entity::Function(FunctionId::at(at))));
         let globals = program.globals.iter().enumerate();

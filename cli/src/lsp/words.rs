@@ -4,9 +4,10 @@ pub use cmsl_parser::ast::PROTOCOLS;
 pub use cmsl_parser::words::{GENERIC_TYPES, KEYWORDS, TYPES};
 
 /// The properties of `server C`, each with the snippet that the editor inserts.
-pub const PROPERTIES: [(&str, &str); 12] = [
+pub const PROPERTIES: [(&str, &str); 13] = [
     ("disjoint", "disjoint"),
     ("durable", "durable"),
+    ("find_or_create", "find_or_create (\"$1\")"),
     ("hosts", "hosts ($1)"),
     ("model", "model $1"),
     ("name", "name (\"$1\")"),

@@ -65,7 +65,7 @@ pub enum ItemKind {
     Enum(Enum),
     /// `typedef list<track> track_list;`
     Typedef(Typedef),
-    /// A function, or a method or constructor that is defined out of line.
+    /// A function, a test, or a method or constructor that is defined out of line.
     Function(Box<Function>),
     /// `const double limit = 5.0;`, `int seen = 0;`
     Variables(Variables),
@@ -142,9 +142,11 @@ pub struct Declarator {
     pub span: Span,
 }
 
-/// A function, a method or a constructor.
+/// A function, a method, a constructor or a test.
 #[derive(Debug, Clone)]
 pub struct Function {
+    /// Whether this is `test "…" { … }`. Its name is then the string.
+    pub is_test: bool,
     /// Span of the `atomic` before the return type, if present.
     pub atomic: Option<Span>,
     /// The return type; `None` for a constructor.

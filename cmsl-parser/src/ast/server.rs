@@ -56,7 +56,7 @@ pub enum PropertyKind {
     Protocol(Name),
     /// `reads any`
     Reads(Reads),
-    /// `name ("radar")`
+    /// `name ("radar")` or `find_or_create ("radar")`
     Name(Expr),
     /// `durable`, or `durable (condition)`
     Durable(Option<Expr>),

@@ -70,8 +70,8 @@ pub enum StmtKind {
     Atomic(Block),
     /// `throw e;`, or `throw;` inside a `catch` block.
     Throw(Option<Expr>),
-    /// `assert (e);`
-    Assert(Expr),
+    /// `assert (e);`, with the message and its arguments if there are any.
+    Assert(Expr, Vec<Expr>),
     /// `delete s;`
     Delete(Expr),
     /// `;`

@@ -43,7 +43,7 @@ impl Index {
             note(method.span, Entity::Method(MethodId::at(index)));
         }
         for (index, function) in program.functions.iter().enumerate() {
-            if !function.is_forward {
+            if !function.is_forward && !function.is_test {
                 note(function.span, Entity::Function(FunctionId::at(index)));
             }
         }

@@ -2,7 +2,7 @@
 //! it performs directly. They are recorded during type checking. Later passes combine the facts of
 //! callers and callees, for example to find out whether a method may change state.
 
-use cmsl_parser::Span;
+use cmsl_parser::{Diagnostic, Span};
 
 use crate::ir::{CallTarget, ClassId, Created, Effects, GlobalId, LocalId, MethodId, Protocol};
 
@@ -102,6 +102,19 @@ pub(crate) struct Facts {
     /// The word `atomic` of an atomic function.
     pub atomic: Option<Span>,
     pub blocks: Vec<BlockFacts>,
+    /// The warnings about copies, each of which holds only if its copy is made.
+    pub copies: Vec<(Copier, Diagnostic)>,
+}
+
+/// The operation that may copy a value.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Copier {
+    /// An assignment, which always does.
+    Assignment,
+    /// The reply to a call, if the object is a server of this class.
+    ReplyOf(ClassId),
+    /// The call of this body, if it comes from another process.
+    Caller,
 }
 
 /// The writes and calls within one `atomic` statement.

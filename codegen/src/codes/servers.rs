@@ -340,6 +340,13 @@ rules! {
     /// without a connection.
     HOSTS_UNKNOWN = "W0521" Warning "a server cannot ask for the hosts";
 
+    /// Objects are compared by identity, and a call to a server copies its arguments and its result. The
+    /// copy is a new object, so no collection contains it, even if one has an object with the same
+    /// attributes.
+    ///
+    /// Use a key that is compared by value: a number, a string, or a tuple such as `tuple<int, int>`.
+    COPY_AS_KEY = "W0522" Warning "a copied object is looked up by identity";
+
     /// A server with `partitions (n)` is *keyed*: it has an object for each key, which is a string of 1 to
     /// 1,024 bytes. Such a server needs the default protocol, and cannot have `model byzantine`. It cannot be
     /// an array or `disjoint`, because its partitions are already spread over the hosts.

@@ -182,6 +182,15 @@ rules! {
     /// To use the counter after the loop, write `for (i = 0; i < n; i++)`. Otherwise, rename one of
     /// the two variables.
     HIDDEN_BY_LOOP = "W0306" Warning "a loop hides a variable that is used after it";
+
+    /// The statement changes a copy, which nothing reads afterwards. The original stays as it is.
+    ///
+    /// Numbers, strings and collections are copied into a variable, a parameter or the variable of a
+    /// loop. Change the original instead, as in `rows[k].append (x)`, or return the new value.
+    ///
+    /// Objects are copied when they are passed to a server or returned by one. To change a server's
+    /// object, give the server a method that does so.
+    LOST_CHANGE = "W0307" Warning "a change to a copy is lost";
 }
 
 pub(crate) fn mismatch(span: Span, expected: &str, found: &str, note: &str) -> Diagnostic {

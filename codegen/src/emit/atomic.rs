@@ -8,7 +8,7 @@ use super::Emitter;
 use super::arguments::{types, values};
 use super::attempt::Jumps;
 use super::body::{Attempt, BodyEmitter, Scope};
-use super::code::{Code, Cx, cx_of};
+use super::code::{Code, cx_of};
 use super::literal::string;
 use super::name::ident;
 use super::ty::is_copy;
@@ -110,7 +110,7 @@ impl BodyEmitter<'_> {
                 #object, #class::#call, #arguments, cmsl_runtime::object::atomic::Reply::#reply, cx
             )
         };
-        Some(Code::fallible(code, Cx::Writes))
+        Some(Code::traced(code))
     }
 }
 

@@ -32,7 +32,7 @@ impl BodyEmitter<'_> {
                     self.emitter.prefix(declared.module, file, self.here)
                 };
                 let (arguments, _) = self.arguments(arguments);
-                Code::fallible(quote!(#prefix #name(#(#arguments,)* cx)), Cx::Writes)
+                Code::traced(quote!(#prefix #name(#(#arguments,)* cx)))
             }
             ExprKind::CallMethod {
                 object,
@@ -104,10 +104,7 @@ impl BodyEmitter<'_> {
         };
         let object = self.object_for(object, declared.class).value();
         let (arguments, _) = self.arguments(arguments);
-        Code::fallible(
-            quote!(#class::#name(#object, #(#arguments,)* cx)),
-            Cx::Writes,
-        )
+        Code::traced(quote!(#class::#name(#object, #(#arguments,)* cx)))
     }
 
     fn new_object(
@@ -127,11 +124,19 @@ impl BodyEmitter<'_> {
         }
         let (arguments, _) = self.arguments(arguments);
         let Some(size) = size else {
-            return Code::fallible(quote!(#class::#new(#(#arguments,)* cx)), Cx::Writes);
+            let call = quote!(#class::#new(#(#arguments,)* cx));
+            return match declared.is_implied
+                && !self
+                    .emitter
+                    .has_invariants(self.program().class(declared.class))
+            {
+                true => Code::fallible(call, Cx::Writes),
+                false => Code::traced(call),
+            };
         };
         let size = self.owned(size).value();
         if arguments.is_empty() {
-            return Code::fallible(quote!(several(#size, #class::#new, cx)), Cx::Writes);
+            return Code::traced(quote!(several(#size, #class::#new, cx)));
         }
         let mut before = TokenStream::new();
         let mut names = Vec::new();
@@ -147,7 +152,7 @@ impl BodyEmitter<'_> {
         }
         let outcome = quote!({
             #before
-            several(#size, |cx| #class::#new(#(#names,)* cx), cx)
+            several(#size, |cx| #class::#new(#(#names,)* cx), cx).traced()
         });
         Code::fallible(outcome, Cx::Writes)
     }
@@ -225,6 +230,16 @@ impl BodyEmitter<'_> {
             Template::Format => Code::fallible(quote!(Text::new(#text)), later),
             Template::Print => Code::atom(quote!(print(#text, cx)), Cx::Writes),
             Template::Println => Code::atom(quote!(println(#text, cx)), Cx::Writes),
+            Template::Log(level) => {
+                let (log, level) = (
+                    quote!(cmsl_runtime::object::log),
+                    super::name::ident(&format!("{level:?}")),
+                );
+                Code::atom(
+                    quote!(#log::write(#log::Level::#level, #text, cx)),
+                    Cx::Writes,
+                )
+            }
         }
     }
 }

@@ -74,6 +74,11 @@ impl Code {
         }
     }
 
+    /// Creates a call that appears in the chain of calls of an exception.
+    pub(super) fn traced(call: TokenStream) -> Code {
+        Code::fallible(quote!(#call.traced()), Cx::Writes)
+    }
+
     /// Creates a place from an `Outcome` with a reference to it.
     pub(super) fn element(outcome: TokenStream, cx: Cx) -> Code {
         Code {

@@ -35,7 +35,7 @@ impl BodyEmitter<'_> {
             ExprKind::Accept(accept) => self.accept(accept),
             ExprKind::FutureResult(future) => {
                 let future = self.borrowed_from_outside(future).value();
-                Code::fallible(quote!(result(#future, cx)), Cx::Writes)
+                Code::traced(quote!(result(#future, cx)))
             }
             _ => Code::atom(TokenStream::new(), Cx::Unused),
         }
@@ -112,6 +112,9 @@ impl BodyEmitter<'_> {
             let name = self.owned(name).value();
             option("name", quote!(Some(#name)));
         }
+        if creation.finds_first {
+            option("finds_first", quote!(true));
+        }
         if let Some(durable) = &creation.durable {
             let durable = self.owned(durable).value();
             option("durable", quote!(Some(#durable)));
@@ -127,10 +130,7 @@ impl BodyEmitter<'_> {
             Some(_) => quote!(cmsl_runtime::object::start_keyed),
             None => quote!(start_server),
         };
-        Code::fallible(
-            quote!(#start::<#class, #types>(#class::#call, #arguments, #options, cx)),
-            Cx::Writes,
-        )
+        Code::traced(quote!(#start::<#class, #types>(#class::#call, #arguments, #options, cx)))
     }
 
     /// Generates the types of the constructor's arguments, or `_` if rustc can infer them.

@@ -7,7 +7,6 @@ use proc_macro2::TokenStream;
 use quote::quote;
 
 use super::body::{Attempt, BodyEmitter, Scope};
-use super::literal::string;
 use super::print::marker;
 use crate::ir::{
     Class, ClassKind, Condition, Constructor, ConstructorId, Expr, Function, Method, Type,
@@ -41,19 +40,13 @@ pub(super) fn conditions(
     kind: &str,
     owner: &str,
 ) -> TokenStream {
-    let is_reported = kind != "precondition";
-    let kind = super::name::ident(kind);
     conditions
         .iter()
         .map(|condition| {
             let position = marker(condition.span);
-            let (operands, holds) = if is_reported {
-                body.checked(&condition.expr, &condition.text)
-            } else {
-                (TokenStream::new(), body.owned(&condition.expr).value())
-            };
-            let text = string(&format!("{owner}: {}", condition.text));
-            quote!(#position #operands #kind(#holds, #text)?;)
+            let text = format!("{owner}: {}", condition.text);
+            let check = body.check(kind, &condition.expr, &text, None);
+            quote!(#position #check)
         })
         .collect()
 }
@@ -78,7 +71,7 @@ fn base_call(body: &mut BodyEmitter<'_>, call: Option<&(ConstructorId, Vec<Expr>
     }
     let (_, construct) = &body.emitter.names.constructors[id.index()];
     let (arguments, _) = body.arguments(arguments);
-    quote!(#position #path::#construct(&this.upcast::<#path>(), #(#arguments,)* cx)?;)
+    quote!(#position #path::#construct(&this.upcast::<#path>(), #(#arguments,)* cx).traced()?;)
 }
 
 pub(super) fn constructor_code(

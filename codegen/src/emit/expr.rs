@@ -10,6 +10,7 @@ use quote::quote;
 
 use super::body::BodyEmitter;
 use super::code::{Code, Cx, Level};
+use super::in_place::{changes_local, changes_locals};
 use super::literal::{number, string};
 use super::ty::is_copy;
 use crate::ir::{
@@ -128,6 +129,16 @@ impl BodyEmitter<'_> {
         self.copy_of(expr, place)
     }
 
+    /// Like `place_before`, and also copies a part of a local variable that the operand `later` changes.
+    fn place_before_operand(&mut self, expr: &Expr, later: &Expr, cx: Cx) -> Code {
+        let is_changed =
+            |part: &Expr| matches!(part.kind, ExprKind::Local(id) if changes_local(later, id));
+        match cx == Cx::Writes && changes_locals(later) && expr.any(&is_changed) {
+            true => self.owned(expr),
+            false => self.place_before(expr, cx),
+        }
+    }
+
     /// Converts the generated place of an expression to an owned value.
     fn copy_of(&mut self, expr: &Expr, place: Code) -> Code {
         if is_copy(expr.ty) {
@@ -244,8 +255,8 @@ impl BodyEmitter<'_> {
     }
 
     fn index(&mut self, of: &Expr, index: &Expr, access: Access) -> Code {
-        let index = self.owned(index);
-        let of = self.place_before(of, index.cx);
+        let (operand, index) = (index, self.owned(index));
+        let of = self.place_before_operand(of, operand, index.cx);
         let cx = of.cx.max(index.cx);
         let (of, index) = (of.receiver(), index.value());
         match access {
@@ -255,8 +266,8 @@ impl BodyEmitter<'_> {
     }
 
     fn map_get(&mut self, map: &Expr, key: &Expr, access: Access) -> Code {
-        let key = self.borrowed(key);
-        let map = self.place_before(map, key.cx);
+        let (operand, key) = (key, self.borrowed(key));
+        let map = self.place_before_operand(map, operand, key.cx);
         let cx = map.cx.max(key.cx);
         let (map, key) = (map.receiver(), key.value());
         match access {
@@ -307,6 +318,10 @@ impl BodyEmitter<'_> {
     pub(super) fn binary(&self, op: BinaryOp, a: (Code, Type), b: (Code, Type)) -> Code {
         let ((a, left), (b, right)) = (a, b);
         let cx = a.cx.max(b.cx);
+        if matches!(left, Type::List(_)) {
+            let (receiver, more) = (a.receiver(), b.value());
+            return Code::atom(quote!(#receiver.plus(#more)), cx);
+        }
         if matches!(left, Type::String | Type::Bytes) {
             let (receiver, part) = (a.receiver(), b.reference());
             return Code::fallible(quote!(#receiver.join(#part)), cx);
@@ -366,7 +381,7 @@ impl BodyEmitter<'_> {
             };
         }
         let b = self.place(right);
-        let a = self.place_before(left, b.cx);
+        let a = self.place_before_operand(left, right, b.cx);
         let cx = a.cx.max(b.cx);
         let is_state = matches!(left.kind, ExprKind::Field(..) | ExprKind::Global(_));
         if is_state && b.cx == Cx::Writes && is_compared_in_place(left.ty) {

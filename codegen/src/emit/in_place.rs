@@ -6,7 +6,9 @@ use quote::quote;
 
 use super::body::BodyEmitter;
 use super::parts::Operation;
-use crate::ir::{AssignOp, BinaryOp, Expr, ExprKind, Literal, Place, PlaceRoot, StepOp, Type};
+use crate::ir::{
+    AssignOp, BinaryOp, Expr, ExprKind, Literal, LocalId, Place, PlaceRoot, StepOp, Type,
+};
 
 impl BodyEmitter<'_> {
     /// Generates `x += y` for a local `x`, from either `x += y` or `x = x + y` in the source.
@@ -53,6 +55,7 @@ impl BodyEmitter<'_> {
         Some(match op {
             StepOp::IncrementBefore | StepOp::IncrementAfter => quote!(#name += #one;),
             StepOp::DecrementBefore | StepOp::DecrementAfter => quote!(#name -= #one;),
+            StepOp::Pop | StepOp::PopFirst => return None,
         })
     }
 }
@@ -63,6 +66,12 @@ pub(super) fn changes_locals(expr: &Expr) -> bool {
     let mut found = matches!(expr.kind, ExprKind::Step(..) | ExprKind::Accept(_));
     expr.operands(&mut |part| found |= changes_locals(part));
     found
+}
+
+/// Whether evaluating an expression may change this local.
+pub(super) fn changes_local(expr: &Expr, local: LocalId) -> bool {
+    let is_root = |place: &Place| matches!(place.root, PlaceRoot::Local(id) if id == local);
+    expr.any(&|part| matches!(&part.kind, ExprKind::Step(_, place) if is_root(place)))
 }
 
 /// Returns Rust's compound assignment operator, if it has the semantics of `op` for this type.

@@ -325,6 +325,11 @@ fn function_names(program: &ir::Program, values: &mut [Scope]) -> Vec<Ident> {
     let name = |function: &ir::Function| {
         // The generated crate has its own `main`.
         let name = match snaked(&function.name) {
+            title if function.is_test => {
+                let words = title.split(|c: char| !c.is_ascii_alphanumeric());
+                let words = words.filter(|word| !word.is_empty()).take(8);
+                words.fold("test".to_owned(), |name, word| name + "_" + word)
+            }
             name if name == "main" => "program_main".to_owned(),
             name => name,
         };

@@ -13,7 +13,7 @@ use quote::quote;
 use super::body::BodyEmitter;
 use super::code::{Code, Cx, Level};
 use super::expr::lossless;
-use super::in_place::changes_locals;
+use super::in_place::{changes_local, changes_locals};
 use super::parts::Operation;
 use super::ty::is_copy;
 use crate::ir::{
@@ -48,7 +48,11 @@ impl Indexes {
         let is_direct = !matches!(place.root, PlaceRoot::Global(_)) && place.steps.len() == 1;
         let is_store = matches!(operation, Operation::Store(_));
         // Such an index could change the collection while it is borrowed.
-        if is_direct && is_store && !indexes(place).any(changes_locals) {
+        if is_direct
+            && is_store
+            && !indexes(place).any(changes_locals)
+            && !must_precede(operation, place)
+        {
             return Indexes::Single;
         }
         Indexes::repeated(place, operation.operands())
@@ -73,6 +77,16 @@ impl Indexes {
     }
 }
 
+/// Whether the operands must be evaluated before the place is borrowed or copied, because they may change it.
+fn must_precede(operation: Operation<'_>, place: &Place) -> bool {
+    let pops = |it: &Expr| matches!(it.kind, ExprKind::Step(StepOp::Pop | StepOp::PopFirst, _));
+    let is_direct = place.steps.len() == usize::from(!matches!(operation, Operation::Mutate(..)));
+    operation.operands().iter().any(|operand| match place.root {
+        PlaceRoot::Local(id) if is_direct => changes_local(operand, id),
+        _ => operand.any(&pops),
+    })
+}
+
 fn indexes(place: &Place) -> impl Iterator<Item = &Expr> {
     place.steps.iter().filter_map(|step| match &step.kind {
         StepKind::Index(index) | StepKind::Key(index) => Some(index),
@@ -92,8 +106,8 @@ impl BodyEmitter<'_> {
         if let Some(change) = self.change_in_place(place, operation) {
             return change;
         }
-        let prepared = self.prepare(place, Indexes::of(place, operation));
-        let new = match op {
+        let mut prepared = self.prepare(place, Indexes::of(place, operation));
+        let mut new = match op {
             AssignOp::Set => self.owned(value).value(),
             AssignOp::Compute(op) => {
                 let value = (self.owned(value), value.ty);
@@ -101,6 +115,10 @@ impl BodyEmitter<'_> {
                 self.computed(place.ty, old, op, value).value()
             }
         };
+        if !place.steps.is_empty() && must_precede(operation, place) {
+            prepared.before.extend(quote!(let argument_1 = #new;));
+            new = quote!(argument_1);
+        }
         let new = match (place.steps.is_empty(), place.ty, &place.root) {
             // An array has a fixed length, so `assigned` checks that the new value has the same
             // one.
@@ -151,15 +169,18 @@ impl BodyEmitter<'_> {
         scoped(prepared.before, write)
     }
 
-    /// Generates `++` or `--` as an expression.
+    /// Generates `++`, `--` or `pop` as an expression.
     pub(super) fn step_value(&mut self, op: StepOp, place: &Place) -> Code {
         let prepared = self.prepare(place, Indexes::repeated(place, &[]));
-        let new = self.stepped(op, place, &prepared);
         let (value, write) = match op {
+            StepOp::Pop => return self.pop(quote!(to_pop), place, prepared),
+            StepOp::PopFirst => return self.pop(quote!(to_pop_first), place, prepared),
             StepOp::IncrementBefore | StepOp::DecrementBefore => {
+                let new = self.stepped(op, place, &prepared);
                 (new, self.write(place, &prepared, quote!(value)))
             }
             StepOp::IncrementAfter | StepOp::DecrementAfter => {
+                let new = self.stepped(op, place, &prepared);
                 let old = self.read(place, &prepared);
                 let write = self.stepped_in_place(op, place);
                 (
@@ -170,6 +191,45 @@ impl BodyEmitter<'_> {
         };
         let before = prepared.before;
         let tokens = quote!({ #before let value = #value; #write value });
+        Code::new(tokens, Level::Block, Cx::Writes)
+    }
+
+    /// Generates the removal of the element that the list's method `select` returns with its index.
+    fn pop(&mut self, select: TokenStream, place: &Place, prepared: Prepared) -> Code {
+        let (root, object) = (&place.root, &prepared.object);
+        let keys = place.steps.iter().zip(&prepared.steps);
+        let keys: Vec<TokenStream> = keys
+            .map(|(step, key)| match step.kind {
+                StepKind::Key(_) => quote!(&#key),
+                _ => key.clone(),
+            })
+            .collect();
+        let constant = self.root_constant(root);
+        let remove = |holder: TokenStream, keys: &[TokenStream]| quote!(#holder #(.at_mut(#keys)?)*.remove(part_2));
+        let change = match (root, prepared.steps.first()) {
+            (PlaceRoot::Local(_), _) => {
+                let remove = remove(self.root_place(root, object), &keys);
+                quote!(#remove?;)
+            }
+            (PlaceRoot::Field(_, field), None) => {
+                self.edit_field(*field, &prepared, quote!(ListEdit::Remove(part_2)))
+            }
+            (PlaceRoot::Field(..), Some(first)) => {
+                let remove = remove(quote!(part_1), &keys[1..]);
+                quote!(#object.update_at(#constant, &#first, |part_1| #remove, cx)?;)
+            }
+            (PlaceRoot::Global(_), _) => {
+                let remove = remove(quote!(whole), &keys);
+                quote!(#object.update(#constant, |whole| #remove, cx)?;)
+            }
+        };
+        let (before, list) = (&prepared.before, self.root_place(root, object));
+        let tokens = quote!({
+            #before
+            let (part_2, value) = #list #(.at_ref(#keys)?)*.#select()?;
+            #change
+            value
+        });
         Code::new(tokens, Level::Block, Cx::Writes)
     }
 
@@ -196,7 +256,9 @@ impl BodyEmitter<'_> {
         }
         let mut prepared = self.prepare(place, Indexes::of(place, operation));
         let mut arguments: Vec<Code> = arguments.iter().map(|one| self.owned(one)).collect();
-        if matches!(mutation, Mutation::Whole(_)) && !matches!(place.root, PlaceRoot::Local(_)) {
+        let is_copied =
+            matches!(mutation, Mutation::Whole(_)) && !matches!(place.root, PlaceRoot::Local(_));
+        if is_copied || must_precede(operation, place) {
             // The arguments may change the attribute, so they come before its copy is taken.
             for (argument, number) in arguments.iter_mut().zip(1..) {
                 let name = super::name::ident(&format!("argument_{number}"));
@@ -496,6 +558,7 @@ fn operator_of(op: StepOp) -> BinaryOp {
     match op {
         StepOp::IncrementBefore | StepOp::IncrementAfter => BinaryOp::Add,
         StepOp::DecrementBefore | StepOp::DecrementAfter => BinaryOp::Subtract,
+        StepOp::Pop | StepOp::PopFirst => unreachable!("`pop` applies only to lists"),
     }
 }
 

@@ -186,7 +186,7 @@ pub(super) const CALLED: &[&str] = &[
 ];
 
 /// Prefixes of the numbered variables in generated code.
-const NUMBERED_LOCALS: &[&str] = &["argument_", "item_", "items_", "key_", "part_"];
+const NUMBERED_LOCALS: &[&str] = &["argument_", "item_", "items_", "key_", "operand_", "part_"];
 
 /// Whether a name is a Rust keyword that can be written as a raw identifier.
 pub(super) fn is_keyword(name: &str) -> bool {

@@ -9,6 +9,7 @@ use quote::quote;
 use super::Emitter;
 use super::code::cx_of;
 use super::literal::string;
+use super::positions::Places;
 use super::print::{Emitted, InvalidRust, Printer};
 use super::tree::Tree;
 use crate::ir::{ClassId, ModuleId, Type};
@@ -23,7 +24,7 @@ impl Emitter<'_> {
     pub(super) fn files(&self) -> Result<BTreeMap<String, Emitted>, InvalidRust> {
         let mut printer = self.crate_head();
         let tree = self.crate_tree(self.gateway(&quote!(include_str!("../openapi.json"))));
-        let mut files = tree.into_files(self.sources, &mut printer)?;
+        let mut files = tree.into_files(&Places::of(self.program, self.sources), &mut printer)?;
         self.crate_items(&mut printer);
         files.insert("main.rs".to_owned(), printer.finish()?);
         Ok(files)
@@ -33,7 +34,7 @@ impl Emitter<'_> {
     pub(super) fn single_file(&self) -> Result<Emitted, InvalidRust> {
         let mut printer = self.crate_head();
         let tree = self.crate_tree(self.inline_gateway());
-        tree.inline(self.sources, &mut printer);
+        tree.inline(&Places::of(self.program, self.sources), &mut printer);
         self.crate_items(&mut printer);
         printer.finish()
     }
@@ -41,7 +42,7 @@ impl Emitter<'_> {
     /// Prints the program into the open module of a file for `include!`.
     pub(super) fn included(&self, printer: &mut Printer) {
         let tree = self.tree(self.inline_gateway());
-        tree.inline(self.sources, printer);
+        tree.inline(&Places::of(self.program, self.sources), printer);
         self.root_items(printer);
     }
 
@@ -105,10 +106,35 @@ impl Emitter<'_> {
         printer.items(self.start_main());
     }
 
+    /// Generates the function that runs the test whose name is the program's argument.
+    fn start_test(&self, initialise: Option<TokenStream>) -> TokenStream {
+        let arms = self.program.tests().map(|(id, name)| {
+            let prefix = self.module_path(self.program.function(id).module);
+            let (name, function) = (string(&name), self.names.function(id));
+            quote!(#name => #prefix #function(cx)?,)
+        });
+        quote! {
+            fn start_main(mut start: Start) -> i32 {
+                let test = std::mem::take(&mut start.arguments).concat();
+                run_main(&CODE, start, |cx: &mut Context| {
+                    #initialise
+                    match test.as_str() {
+                        #(#arms)*
+                        _ => return Err(Raised::no_such_element("there is no such test")),
+                    }
+                    Ok(0)
+                })
+            }
+        }
+    }
+
     fn start_main(&self) -> TokenStream {
         let initialise = self
             .has_globals()
             .then(|| quote!(Globals::initialise(cx)?;));
+        if self.program.tests().next().is_some() {
+            return self.start_test(initialise);
+        }
         let Some(id) = self.program.main else {
             let code = quote!(#initialise Ok(0));
             let cx = cx_of(&code);

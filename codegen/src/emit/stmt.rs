@@ -5,7 +5,6 @@ use proc_macro2::TokenStream;
 use quote::quote;
 
 use super::body::BodyEmitter;
-use super::literal::string;
 use super::print::marker;
 use crate::ir::{Block, Builtin, Expr, ExprKind, LocalId, Stmt, StmtKind, Type};
 
@@ -80,11 +79,11 @@ impl BodyEmitter<'_> {
                 quote!(return Err(#raised);)
             }
             StmtKind::Rethrow => quote!(return Err(raised.clone());),
-            StmtKind::Assert { condition, text } => {
-                let (operands, condition) = self.checked(condition, text);
-                let text = string(text);
-                quote!(#operands assertion(#condition, #text)?;)
-            }
+            StmtKind::Assert {
+                condition,
+                text,
+                message,
+            } => self.check("assertion", condition, text, message.as_ref()),
             StmtKind::Delete(server) => {
                 let server = self.borrowed_from_outside(server).value();
                 quote!(delete(#server, cx)?;)
@@ -127,7 +126,9 @@ impl BodyEmitter<'_> {
 
     /// Generates an expression statement, whose value is discarded.
     fn effect(&mut self, expr: &Expr) -> TokenStream {
-        if let ExprKind::Step(op, place) = &expr.kind {
+        if let ExprKind::Step(op, place) = &expr.kind
+            && place.ty.is_number()
+        {
             return self.step_stmt(*op, place);
         }
         let code = self

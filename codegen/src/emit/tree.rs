@@ -3,13 +3,12 @@
 
 use std::collections::BTreeMap;
 
-use cmsl_parser::Sources;
 use proc_macro2::TokenStream;
 use quote::quote;
 
 use super::layout::ModulePath;
 use super::name::ident;
-use super::positions;
+use super::positions::{self, Places};
 use super::print::{Emitted, InvalidRust, Printer};
 
 /// The modules below the root of a program.
@@ -27,7 +26,7 @@ impl Tree {
     /// `positions.rs`, by their paths.
     pub(super) fn into_files(
         self,
-        sources: &Sources,
+        places: &Places<'_>,
         root: &mut Printer,
     ) -> Result<BTreeMap<String, Emitted>, InvalidRust> {
         let paths = self.modules.iter().map(|(path, _)| (path.clone(), ()));
@@ -40,13 +39,13 @@ impl Tree {
             files.push((path.join("/") + ".rs", printer.finish()?));
         }
         let maps = files.iter().map(|(path, it)| (Some(&**path), &it.map));
-        let positions = positions::module(maps, sources).finish()?;
+        let positions = positions::module(maps, places).finish()?;
         files.push(("positions.rs".to_owned(), positions));
         Ok(files.into_iter().collect())
     }
 
     /// Prints the modules and `positions` inline.
-    pub(super) fn inline(self, sources: &Sources, root: &mut Printer) {
+    pub(super) fn inline(self, places: &Places<'_>, root: &mut Printer) {
         let inline = |head, module, root: &mut Printer| {
             root.begin_module(head);
             root.splice(module);
@@ -54,7 +53,7 @@ impl Tree {
             root.end_module();
         };
         nest(self.modules, root, inline);
-        let positions = positions::module([(None, root.map())], sources);
+        let positions = positions::module([(None, root.map())], places);
         inline(quote!(mod positions), positions, root);
     }
 }

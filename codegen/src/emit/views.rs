@@ -98,7 +98,7 @@ impl Survey<'_> {
             StmtKind::Expr(Expr {
                 kind: ExprKind::Step(_, place),
                 ..
-            }) => self.place(place, true),
+            }) if place.ty.is_number() => self.place(place, true),
             StmtKind::For {
                 init,
                 condition,
@@ -108,11 +108,11 @@ impl Survey<'_> {
                 init.iter().chain(step).for_each(|stmt| self.stmt(stmt));
                 condition.iter().for_each(|it| self.expr(it, Use::Other));
             }
-            // The simulator shows the variables of a failed check.
-            StmtKind::Assert { condition, .. } => {
-                self.expr(condition, Use::Other);
-                condition.each(&mut |it| self.alone(it, Use::Other));
-            }
+            // A failed check shows its variables.
+            StmtKind::Assert { .. } => stmt.expressions(&mut |expr| {
+                self.expr(expr, Use::Other);
+                expr.each(&mut |it| self.alone(it, Use::Other));
+            }),
             _ => stmt.expressions(&mut |expr| self.expr(expr, Use::Other)),
         }
         if let StmtKind::Declare { local, .. } | StmtKind::ForEach { local, .. } = stmt.kind {
@@ -173,7 +173,8 @@ impl Survey<'_> {
             {
                 of.iter().for_each(|of| self.expr(of, Use::EndsRead))
             }
-            ExprKind::Step(_, place) => self.place(place, false),
+            ExprKind::Step(_, place) if place.ty.is_number() => self.place(place, false),
+            ExprKind::Step(_, place) => self.root(place, Use::Other, false),
             ExprKind::Accept(accept) => {
                 let timeout = accept.timeout.iter().filter_map(|it| it.block.as_ref());
                 timeout

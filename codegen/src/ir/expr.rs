@@ -63,7 +63,7 @@ pub enum UnaryOp {
 /// An arithmetic, bitwise or shift operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BinaryOp {
-    /// `+`, which also concatenates strings.
+    /// `+`, which also concatenates strings and lists.
     Add,
     Subtract,
     Multiply,
@@ -215,6 +215,15 @@ pub enum Template {
     Print,
     Println,
     Format,
+    Log(Level),
+}
+
+/// The severity of a log line.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Level {
+    Info,
+    Warning,
+    Error,
 }
 
 /// The kind of replica failure that a server must tolerate.
@@ -294,6 +303,8 @@ pub struct ServerCreation {
     pub reads_any: bool,
     /// A `string`.
     pub name: Option<Expr>,
+    /// Whether a server that already has this name is used instead.
+    pub finds_first: bool,
     /// A `boolean`. Defaults to false for [`FaultModel::Correct`] and to true otherwise.
     pub durable: Option<Expr>,
     /// The value of `durable`, if it is present and known at compile time.
@@ -380,7 +391,7 @@ pub enum StepKind {
     ErrorMessage,
 }
 
-/// A prefix or postfix `++` or `--`.
+/// An operation that changes a place and has a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StepOp {
     /// `++x`
@@ -391,6 +402,10 @@ pub enum StepOp {
     DecrementBefore,
     /// `x--`
     DecrementAfter,
+    /// `x.pop ()`
+    Pop,
+    /// `x.pop_first ()`
+    PopFirst,
 }
 
 #[derive(Clone, Debug)]
@@ -428,7 +443,7 @@ pub enum ExprKind {
     Conditional(Box<Expr>, Box<Expr>, Box<Expr>),
     /// Converts the operand to the expression's type.
     Convert(Conversion, Box<Expr>),
-    /// `++` or `--` on a number, whether or not the result is used.
+    /// `++` or `--` on a number, or `pop` on a list, whether or not the result is used.
     Step(StepOp, Box<Place>),
     /// A call to a function outside a class.
     Call(FunctionId, Vec<Expr>),

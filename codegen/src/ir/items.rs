@@ -391,6 +391,8 @@ pub struct Function {
     /// empty.
     pub is_external: bool,
     pub is_atomic: bool,
+    /// Whether this is a test. Its name can then be any text.
+    pub is_test: bool,
     /// The folded default values of the last parameters.
     pub defaults: Vec<Expr>,
     /// Preconditions. They can use the parameters.

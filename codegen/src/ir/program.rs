@@ -39,6 +39,8 @@ pub struct Program {
     /// `None` for a library. `main` returns `void` or `int`, and takes either no parameters or one
     /// `list<string>`.
     pub main: Option<FunctionId>,
+    /// The source code of the tests, if they are left out of the program.
+    pub omitted_tests: Vec<cmsl_parser::Span>,
     /// The extern functions, methods and constructors whose Rust implementation takes `Outside`,
     /// the runtime's handle for time, randomness and I/O, before its other arguments.
     pub takes_outside: BTreeSet<CallTarget>,
@@ -337,5 +339,14 @@ impl Program {
         });
         let contract = pre.iter().chain(post).map(|item| &item.expr);
         contract.chain(base).chain(of_class)
+    }
+}
+
+impl Program {
+    /// Returns the tests, each with its name inside its module.
+    pub fn tests(&self) -> impl Iterator<Item = (FunctionId, String)> {
+        let functions = self.functions.iter().enumerate();
+        let tests = functions.filter(|(_, it)| it.is_test);
+        tests.map(|(index, it)| (FunctionId::at(index), self.qualified(&it.name, it.module)))
     }
 }

@@ -209,12 +209,14 @@ pub enum StmtKind {
     Throw(Expr),
     /// `throw;` rethrows the exception that the innermost `catch` is handling.
     Rethrow,
-    /// Raises `assertion_failed` with `text` if the condition is false.
+    /// Raises `assertion_failed` with `message` or else `text` if the condition is false.
     Assert {
         /// A `boolean`.
         condition: Expr,
         /// The source code of the condition.
         text: String,
+        /// A `string`, which is evaluated only if the condition is false.
+        message: Option<Expr>,
     },
     /// Deletes a server. Has no effect on a local object.
     Delete(Expr),

@@ -143,8 +143,13 @@ macro_rules! walkers {
                     | StmtKind::ForEach { collection: value, .. }
                     | StmtKind::Switch { value, .. }
                     | StmtKind::Throw(value)
-                    | StmtKind::Assert { condition: value, .. }
                     | StmtKind::Delete(value) => each(value),
+                    StmtKind::Assert { condition, message, .. } => {
+                        each(condition);
+                        if let Some(message) = message {
+                            each(message);
+                        }
+                    }
                     StmtKind::Assign { place, value, .. } => {
                         place.$place(each);
                         each(value);

@@ -121,7 +121,7 @@ impl<'a> Checker<'a> {
         lower.scope = source.body_scope;
         lower.bind_parameters(definition);
         let block = lower.code(definition, result);
-        let (body, facts) = lower.leave(block, definition.parameters.len());
+        let (body, facts) = lower.leave(block, definition.parameters.len(), &post);
         if let Some(function) = self.program.functions.get_mut(id.index()) {
             function.body = body;
             function.pre = pre;
@@ -154,7 +154,7 @@ impl<'a> Checker<'a> {
             lower.bind_parameters(definition);
             block = lower.code(definition, result);
         }
-        let (body, facts) = lower.leave(block, declaration.parameters.len());
+        let (body, facts) = lower.leave(block, declaration.parameters.len(), &post);
         if let Some(method) = self.program.methods.get_mut(id.index()) {
             method.body = body;
             method.waits = waits;
@@ -212,7 +212,7 @@ impl<'a> Checker<'a> {
             block = lower.code(definition, Type::Void);
             block.statements.splice(..0, first);
         }
-        let (body, facts) = lower.leave(block, count);
+        let (body, facts) = lower.leave(block, count, &post);
         if let Some(constructor) = self.program.constructors.get_mut(id.index()) {
             constructor.body = body;
             constructor.pre = pre;
@@ -237,6 +237,7 @@ impl<'a> Checker<'a> {
             lower.has_this = true;
             let condition = lower.contract(expr);
             let facts = std::mem::take(&mut lower.facts);
+            drop(lower);
             if let Some(class) = self.class_mut(id) {
                 class.invariants.push(condition);
             }
@@ -337,7 +338,7 @@ impl<'a> Lower<'_, 'a> {
         block
     }
 
-    fn leave(mut self, block: Block, parameters: usize) -> (Body, Facts) {
+    fn leave(mut self, block: Block, parameters: usize, post: &[Condition]) -> (Body, Facts) {
         for error in std::mem::take(&mut self.locality).finish() {
             self.report(error);
         }
@@ -350,6 +351,7 @@ impl<'a> Lower<'_, 'a> {
             block,
             ..Body::default()
         };
+        facts.copies = super::copies::warnings(self.checker, &body, post);
         (body, facts)
     }
 

@@ -228,6 +228,17 @@ impl<'a> Lower<'_, 'a> {
         span: Span,
     ) -> Expr {
         let entries = predefined::methods(object.ty, name.as_str(), &self.checker.program.types);
+        if let Some(&(entry, [element, _])) = entries.first()
+            && let Implementation::Take(op) = entry.implementation
+        {
+            self.checker.note_predefined(name.span, entry);
+            self.check_access(&object, access, ast::MemberAccess::Dot, name);
+            let arguments = self.arguments(arguments);
+            let checked = self.convert_all(name.as_str(), arguments, &[], span);
+            let place = checked.and(self.place(object));
+            let kind = place.map_or(poison(span).kind, |it| ExprKind::Step(op, Box::new(it)));
+            return typed(kind, element, span);
+        }
         let Some(&(
             Entry {
                 implementation: Implementation::Call(_),
@@ -283,6 +294,11 @@ impl<'a> Lower<'_, 'a> {
                 "joined",
                 "collect a string for each element in a `list<string>`, and join that",
             ),
+            Some(Bound::Summable)
+                if !ty.is_number() && !matches!(ty, Type::Decimal | Type::Interval) =>
+            {
+                ("summed", "write a loop, or use `join` for strings")
+            }
             _ => return Some(overload),
         };
         let message = format!("values of type `{}` cannot be {cannot}", self.show(ty));

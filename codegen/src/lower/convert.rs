@@ -15,6 +15,8 @@ pub(crate) enum Fit {
     Constant,
     /// A number that becomes a `decimal`.
     Decimal,
+    /// Arithmetic on integers and floating-point literals that is done with decimals instead.
+    DecimalArithmetic,
 }
 
 impl<'a> Lower<'_, 'a> {
@@ -46,8 +48,10 @@ impl<'a> Lower<'_, 'a> {
             return self.literal_fit(literal, to);
         }
         let from = expr.ty;
-        if to == Type::Decimal && (from.is_integer() || self.exactly(expr).is_some()) {
-            return Some(Fit::Decimal);
+        if to == Type::Decimal
+            && let Some(fit) = self.decimal_fit(expr)
+        {
+            return Some(fit);
         }
         if from == Type::Poison || to == Type::Poison || self.is_same(from, to) {
             return Some(Fit::Exact);
@@ -68,8 +72,8 @@ impl<'a> Lower<'_, 'a> {
         {
             return typed(ExprKind::Literal(literal), to, span);
         }
-        if fit == Fit::Decimal
-            && let Some(exact) = self.exactly(&expr)
+        if fit >= Fit::Decimal
+            && let Some(exact) = self.as_decimal(&expr)
         {
             return exact;
         }
@@ -103,33 +107,6 @@ impl<'a> Lower<'_, 'a> {
             }
             _ => step(expr, Conversion::Widen, to),
         }
-    }
-
-    /// Turns a numeric literal, or floating-point arithmetic on literals, into the same for decimals.
-    fn exactly(&self, expr: &Expr) -> Option<Expr> {
-        let exactly = |operand| self.exactly(operand).map(Box::new);
-        let kind = match &expr.kind {
-            &ExprKind::Literal(Literal::Integer(digits)) => {
-                ExprKind::Literal(Literal::Decimal { digits, scale: 0 })
-            }
-            ExprKind::Literal(Literal::Float(value)) => ExprKind::Literal(super::decimal::literal(
-                self.checker.sources.slice(expr.span),
-                *value < 0.0,
-            )?),
-            _ if expr.ty != Type::Double => return None,
-            ExprKind::Convert(_, operand) if operand.ty.is_integer() => {
-                return self.exactly(operand);
-            }
-            ExprKind::Unary(op, operand) => ExprKind::Unary(*op, exactly(operand)?),
-            ExprKind::Binary(op, left, right) => {
-                ExprKind::Binary(*op, exactly(left)?, exactly(right)?)
-            }
-            ExprKind::Conditional(condition, then, otherwise) => {
-                ExprKind::Conditional(condition.clone(), exactly(then)?, exactly(otherwise)?)
-            }
-            _ => return None,
-        };
-        Some(typed(kind, Type::Decimal, expr.span))
     }
 
     /// Whether two types are equal. Futures are compared by result type. A result type that has yet

@@ -302,7 +302,14 @@ impl<'a> Lower<'_, 'a> {
         for property in properties {
             let kind = std::mem::discriminant(&property.kind);
             if let Some(&(_, first)) = seen.iter().find(|(other, _)| *other == kind) {
-                let message = format!("`{}` is specified twice", property.name);
+                let is_repeated =
+                    (creation.written.iter()).any(|it| it.0 == property.name.as_str());
+                let message = match property.kind {
+                    ast::PropertyKind::Name(_) if !is_repeated => {
+                        "both `name` and `find_or_create` name the server".to_owned()
+                    }
+                    _ => format!("`{}` is specified twice", property.name),
+                };
                 self.report(
                     Diagnostic::new(servers::DUPLICATE_PROPERTY, property.span, message)
                         .label(first, "first specified here")
@@ -345,12 +352,16 @@ impl<'a> Lower<'_, 'a> {
                 creation.priority = Some(self.property_value(property, value, Type::Long));
             }
             ast::PropertyKind::Name(value) => {
+                creation.finds_first = property.name.as_str() == "find_or_create";
                 let before = self.checker.diagnostics.len();
                 creation.name = Some(self.property_value(property, value, Type::String));
                 if let (ast::ExprKind::Path(path), Some(wrong)) =
                     (&value.kind, self.checker.diagnostics.get_mut(before))
                 {
-                    let help = format!("a server name must be a string: write `name (\"{path}\")`");
+                    let help = format!(
+                        "a server name must be a string: write `{} (\"{path}\")`",
+                        property.name
+                    );
                     wrong.help = Some(help);
                 }
             }

@@ -338,7 +338,12 @@ impl<'a> Lower<'_, 'a> {
         if from == Type::Poison || to == Type::Poison {
             return typed(poison(span).kind, to, span);
         }
-        if indefinite(&value).is_some() || (to == Type::Decimal && self.fit(&value, to).is_some()) {
+        // `(decimal) (n * 0.1)` converts the result of floating-point arithmetic.
+        let is_exact = to == Type::Decimal
+            && self
+                .fit(&value, to)
+                .is_some_and(|it| it != super::convert::Fit::DecimalArithmetic);
+        if indefinite(&value).is_some() || is_exact {
             return self.convert(value, to, "");
         }
         if self.same(from, to) {

@@ -2,10 +2,11 @@
 
 use cmsl_parser::{Diagnostic, Span, ast};
 
+use super::collection::indefinite;
 use super::convert::common_numeric_type;
 use super::{Lower, poison, typed};
 use crate::codes::types;
-use crate::ir::{BinaryOp, Comparison, Expr, ExprKind, Link, LinkOp, Type};
+use crate::ir::{BinaryOp, Comparison, Expr, ExprKind, Link, LinkOp, Shape, Type};
 
 /// The category of a binary operator.
 enum Operator {
@@ -57,10 +58,16 @@ impl<'a> Lower<'_, 'a> {
             links.push((*op, *op_span, right, first.span));
             first = left;
         }
-        let mut value = self.value(first);
+        // In `[1] + list`, the literal takes the type of the list.
+        let mut value = match links.last() {
+            Some((ast::BinaryOp::Add, ..)) => self.flexible(first),
+            _ => self.value(first),
+        };
         for (op, op_span, right, span) in links.into_iter().rev() {
             let right = match op {
-                ast::BinaryOp::Equal | ast::BinaryOp::NotEqual => self.flexible(right),
+                ast::BinaryOp::Equal | ast::BinaryOp::NotEqual | ast::BinaryOp::Add => {
+                    self.flexible(right)
+                }
                 _ => self.value(right),
             };
             value = self.binary(op, op_span, value, right, span);
@@ -82,7 +89,10 @@ impl<'a> Lower<'_, 'a> {
         let mut value = self.value(first);
         let start = value.span;
         for link in links {
-            let right = self.value(&link.operand);
+            let right = match link.op {
+                ast::BinaryOp::Add => self.flexible(&link.operand),
+                _ => self.value(&link.operand),
+            };
             let span = start.to(link.operand.span);
             value = flat(self.binary(link.op, link.op_span, value, right, span));
         }
@@ -113,7 +123,19 @@ impl<'a> Lower<'_, 'a> {
                 typed(kind, Type::Boolean, span)
             }
             Operator::Compare(comparison) => self.compare(comparison, op, left, right, span),
+            Operator::Compute(BinaryOp::Add) if is_list(&left) && is_list(&right) => {
+                let Some((left, right)) = self.unify(left, right, span) else {
+                    return poison(span);
+                };
+                let ty = left.ty;
+                typed(
+                    ExprKind::Binary(BinaryOp::Add, Box::new(left), Box::new(right)),
+                    ty,
+                    span,
+                )
+            }
             Operator::Compute(compute) => {
+                let (left, right) = (self.definite(left), self.definite(right));
                 if left.ty == Type::Poison || right.ty == Type::Poison {
                     return poison(span);
                 }
@@ -207,6 +229,7 @@ impl<'a> Lower<'_, 'a> {
             return self.bad_operands(symbol, op_span, &left, &right, span);
         }
         let (left, right) = self.widen_mixed(left, right);
+        let (left, right) = self.await_decimal(left, right, span);
         match self.unify_numbers(left, right, span) {
             Some((left, right)) if left.ty == Type::Wide => {
                 self.cast(build(left, right, Type::Wide), Type::UnsignedLong, span)
@@ -252,13 +275,15 @@ impl<'a> Lower<'_, 'a> {
             let left = self.convert(left, b, "");
             return Some((left, right));
         }
+        self.report(self.no_common_type(a, b, span));
+        None
+    }
+
+    pub(super) fn no_common_type(&self, a: Type, b: Type, span: Span) -> Diagnostic {
         let (a, b) = (self.show(a), self.show(b));
         let message = format!("no type can represent all values of both `{a}` and `{b}`");
-        self.report(
-            Diagnostic::new(types::NO_COMMON_TYPE, span, message)
-                .help(format!("cast one of them: `({b}) …` or `({a}) …`")),
-        );
-        None
+        Diagnostic::new(types::NO_COMMON_TYPE, span, message)
+            .help(format!("cast one of them: `({b}) …` or `({a}) …`"))
     }
 
     fn bad_operands(
@@ -286,7 +311,11 @@ impl<'a> Lower<'_, 'a> {
                 .insert_before(other.span, "to_string (")
                 .insert_after(other.span, ")");
         } else if matches!(left.ty, Type::List(_)) && symbol.starts_with('+') {
-            diagnostic = diagnostic.help("write `append (x)` or `append_all (list)`");
+            diagnostic =
+                diagnostic.help("`+` joins two lists: write `list + [x]`, or `list.append (x)`");
+        } else if matches!(left.ty, Type::Set(_)) {
+            diagnostic =
+                diagnostic.help("write `a.union (b)`, `a.intersection (b)` or `a.difference (b)`");
         } else if either(Type::Char) {
             diagnostic.code = types::CHAR_ARITHMETIC;
             diagnostic = diagnostic.help("a char needs a cast for arithmetic: `(int) …`");
@@ -322,6 +351,10 @@ pub(super) fn flat(expr: Expr) -> Expr {
         _ => ExprKind::Chain(left, vec![link]),
     };
     typed(kind, ty, span)
+}
+
+fn is_list(expr: &Expr) -> bool {
+    matches!(expr.ty, Type::List(_)) || matches!(indefinite(expr), Some((Shape::List, _)))
 }
 
 /// Whether the type supports `<`.

@@ -81,6 +81,10 @@ impl Lower<'_, '_> {
                 fitting.push((target, fits));
             }
         }
+        let is_last_resort = |fits: &[Fit]| fits.contains(&Fit::DecimalArithmetic);
+        if !fitting.iter().all(|(_, fits)| is_last_resort(fits)) {
+            fitting.retain(|(_, fits)| !is_last_resort(fits));
+        }
         let poisoned = arguments.iter().any(|argument| argument.ty == Type::Poison);
         let best = fitting.iter().find(|(_, fits)| {
             fitting

@@ -10,7 +10,7 @@ use super::{Lower, poison, typed};
 use crate::codes::{servers, types};
 use crate::ir::{
     AssignOp, BinaryOp, Block, Builtin, Catch, ClassId, Expr, ExprKind, Literal, Mutation, Place,
-    PlaceRoot, StepKind, Stmt, StmtKind, Type,
+    PlaceRoot, Rust, StepKind, Stmt, StmtKind, Template, Type,
 };
 
 /// Maximum number of arms in an `if … else if` chain that is lowered to nested `if` statements.
@@ -99,11 +99,7 @@ impl<'a> Lower<'_, 'a> {
             ast::StmtKind::Try { body, catches } => self.try_catch(body, catches),
             ast::StmtKind::Atomic(body) => self.atomic(body, span),
             ast::StmtKind::Throw(value) => (self.throw(value.as_ref(), span), false),
-            ast::StmtKind::Assert(condition) => {
-                let text = self.checker.text(condition.span);
-                let condition = self.condition(condition);
-                (StmtKind::Assert { condition, text }, true)
-            }
+            ast::StmtKind::Assert(condition, message) => (self.assertion(condition, message), true),
             ast::StmtKind::Delete(target) => match self.delete(target) {
                 Some(target) => (StmtKind::Delete(target), true),
                 None => return true,
@@ -115,6 +111,22 @@ impl<'a> Lower<'_, 'a> {
         self.check_polling(&stmt);
         out.push(stmt);
         reachable
+    }
+
+    fn assertion(&mut self, condition: &'a ast::Expr, message: &'a [ast::Expr]) -> StmtKind {
+        let is_literal =
+            |it: &ast::Expr| matches!(it.kind, ast::ExprKind::Literal(ast::Literal::String(_)));
+        StmtKind::Assert {
+            text: self.checker.text(condition.span),
+            condition: self.condition(condition),
+            message: match message {
+                [] => None,
+                [only] if !is_literal(only) => {
+                    Some(self.expect(only, Type::String, "the message of an assertion"))
+                }
+                [first, ..] => Some(self.template(Template::Format, "format", message, first.span)),
+            },
+        }
     }
 
     fn variables(&mut self, variables: &'a ast::Variables, out: &mut Vec<Stmt>) {
@@ -190,16 +202,18 @@ impl<'a> Lower<'_, 'a> {
     }
 
     fn expr_statement(&mut self, expr: &'a ast::Expr) -> StmtKind {
-        if let ast::ExprKind::MethodCall {
-            object,
-            access,
-            method,
-            arguments,
-        } = &expr.kind
-        {
-            return self.call_statement(object, *access, method, arguments, expr.span);
-        }
-        let value = self.expr(expr);
+        let value = match &expr.kind {
+            ast::ExprKind::MethodCall {
+                object,
+                access,
+                method,
+                arguments,
+            } => match self.call_statement(object, *access, method, arguments, expr.span) {
+                StmtKind::Expr(value) if matches!(value.kind, ExprKind::Builtin(..)) => value,
+                other => return other,
+            },
+            _ => self.expr(expr),
+        };
         match &value.kind {
             // A placeholder for an error that has already been reported.
             ExprKind::Literal(Literal::Null) if value.ty != Type::Null => {}
@@ -212,11 +226,16 @@ impl<'a> Lower<'_, 'a> {
                 );
             }
             // `s.trim ();` looks like `xs.sort ();`, but changes nothing.
-            ExprKind::Builtin(Builtin::Method(_), operands)
-                if operands.first().is_some_and(|it| it.ty == value.ty) =>
-            {
+            ExprKind::Builtin(
+                Builtin::Method(_)
+                | Builtin::Function(_)
+                | Builtin::Abs
+                | Builtin::Min
+                | Builtin::Max,
+                operands,
+            ) if operands.first().is_some_and(|it| it.ty == value.ty) => {
                 let message = "this statement has no effect";
-                let help = "the method returns a new value: assign it to a variable";
+                let help = "it returns a new value: assign it to a variable";
                 self.report(Diagnostic::new(types::NO_EFFECT, value.span, message).help(help));
             }
             ExprKind::Call(..)
@@ -258,6 +277,18 @@ impl<'a> Lower<'_, 'a> {
         let ty = target.ty;
         let reading = target.clone();
         let place = self.place(target);
+        if matches!(ty, Type::List(_)) && op == Some(BinaryOp::Add) {
+            let more = self.expect(
+                value,
+                ty,
+                "`+=` appends a list; use `append` for one element",
+            );
+            return Some(StmtKind::Mutate {
+                place: place?,
+                mutation: Mutation::Whole(Rust("append_all()")),
+                arguments: vec![more],
+            });
+        }
         let value = self.value(value);
         if value.ty == Type::Poison || ty == Type::Poison {
             return None;

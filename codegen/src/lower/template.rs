@@ -25,7 +25,8 @@ impl<'a> Lower<'_, 'a> {
         arguments: &'a [ast::Expr],
         span: Span,
     ) -> Expr {
-        if template != Template::Format {
+        // A log line is no effect: it may be repeated, and leaves a method read-only.
+        if matches!(template, Template::Print | Template::Println) {
             self.facts.effects.output = true;
             self.facts.varying.push((Nondeterminism::Output, span));
         }

@@ -378,7 +378,7 @@ fn moves(
     let prints = |expr: &Expr| {
         matches!(
             expr.kind,
-            ExprKind::Template(Template::Print | Template::Println, ..)
+            ExprKind::Template(Template::Print | Template::Println | Template::Log(_), ..)
         )
     };
     let declarations = needed.iter().filter_map(|&number| statements.get(number));

@@ -116,7 +116,7 @@ fn declares(items: &[Arc<Item>], name: &str, is_top: bool) -> bool {
         ItemKind::Typedef(it) => it.name.as_str() == name,
         ItemKind::Module(it) => it.name.as_str() == name || declares(&it.items, name, false),
         ItemKind::Extern(it) => declares(&it.items, name, is_top),
-        ItemKind::Function(it) => is_top && it.name.to_string() == name,
+        ItemKind::Function(it) => is_top && !it.is_test && it.name.to_string() == name,
         ItemKind::Variables(it) => {
             is_top && it.declarators.iter().any(|it| it.name.as_str() == name)
         }

@@ -21,6 +21,7 @@ pub(crate) type Bindings = [Type; 2];
 pub(crate) enum Bound {
     Ordered,
     Printable,
+    Summable,
 }
 
 #[derive(Debug)]
@@ -63,6 +64,7 @@ impl Signature {
             bound: match suffix.rsplit(' ').next() {
                 Some("ordered") => Some(Bound::Ordered),
                 Some("printable") => Some(Bound::Printable),
+                Some("summable") => Some(Bound::Summable),
                 _ => None,
             },
             is_const: suffix.starts_with(" const"),

@@ -2,11 +2,11 @@
 //! server and the manual's page of built-ins all read it.
 //!
 //! An entry has a declaration, an implementation and a description. In a declaration, `T`, `K` and `V`
-//! stand for any type. A clause `where T is ordered` or `where T is printable` restricts them.
+//! stand for any type. A clause such as `where T is ordered` restricts them.
 
-use super::Implementation::{self, Call, Change, Formats, SortBy};
+use super::Implementation::{self, Call, Change, Formats, SortBy, Take};
 use crate::ir::Builtin::{self, Blob, Function, Keyed, Lookup, Method};
-use crate::ir::{Mutation, Rust, Template};
+use crate::ir::{Level, Mutation, Rust, StepOp, Template};
 
 const fn method(rust: &'static str) -> Implementation {
     Call(Method(Rust(rust)))
@@ -57,6 +57,20 @@ table! {
             "Parses a number. Invalid input raises `arithmetic_error`.";
         "decimal parse_decimal (string s)" => method("to_decimal()?"),
             "Parses a number such as `19.99`. Invalid input raises `arithmetic_error`.";
+        "date parse_date (string s)" => method("to_date()?"),
+            "Parses a date such as `2030-01-31`. Invalid input raises `arithmetic_error`.";
+        "time parse_time (string s)" => method("to_time()?"),
+            "Parses a time of day such as `08:30` or `08:30:15.5`. Invalid input raises `arithmetic_error`.";
+        "timestamp parse_timestamp (string s)" => method("to_timestamp()?"),
+            "Parses `2030-01-31T08:30:00Z`, `2030-01-31 09:30+01:00` or the like. Invalid input raises `arithmetic_error`.";
+        "interval parse_interval (string s)" => method("to_interval()?"),
+            "Parses a duration such as `1.5s` or `2h30m`. Invalid input raises `arithmetic_error`.";
+    }
+    "Logging" {
+        "void log_info (string template, …)" => Formats(Template::Log(Level::Info)),
+            "Writes a line to the host's log, with the server and the call. Outside a server, it goes to stderr.";
+        "void log_warning (string template, …)" => Formats(Template::Log(Level::Warning)), "Like `log_info`, at the level `warning`.";
+        "void log_error (string template, …)" => Formats(Template::Log(Level::Error)), "Like `log_info`, at the level `error`.";
     }
     "General functions" {
         "int length (T x)" => Call(Builtin::Length),
@@ -157,6 +171,8 @@ table! {
             "Inserts an element at index `i`. Raises `index_out_of_range` if the index is invalid.";
         "void list<T>::remove (long i)" => Change(Mutation::ListRemove),
             "Removes the element at index `i`. Raises `index_out_of_range` if the index is invalid.";
+        "T list<T>::pop ()" => Take(StepOp::Pop), "Removes and returns the last element. Raises `no_such_element` if the list is empty.";
+        "T list<T>::pop_first ()" => Take(StepOp::PopFirst), "Like `pop`, for the first element.";
         "void list<T>::remove_value (T x)" => change("remove_value(&)"), "Removes the first element that equals `x`, if there is one.";
         "void list<T>::clear ()" => Change(Mutation::ListClear), "Removes all elements.";
         "void list<T>::sort () where T is ordered" => change("sort()"), "Sorts the elements in ascending order.";
@@ -172,15 +188,23 @@ table! {
             "`count` elements, starting at index `from`. Raises `index_out_of_range` if there are fewer.";
         "list<T> list<T>::slice (long from) const" => method("slice_from()?"), "The elements from index `from` to the end.";
         "list<T> list<T>::take (long count) const" => method("take()?"), "The first `count` elements, or all if there are fewer.";
+        "T list<T>::sum () const where T is summable" => method("sum()?"),
+            "The sum of numbers or intervals, which is 0 for an empty list. Raises `arithmetic_error` on overflow.";
         "string list<T>::join (string separator) const where T is printable" => method("join(&)?"),
             "The elements as `print` writes them, with the separator between them.";
     }
     "Methods of sets and bags" {
         "void set<T>::insert (T x)" => Change(Mutation::SetInsert), "Adds `x` unless it is already present.";
         "void set<T>::remove (T x)" => Change(Mutation::SetRemove), "Removes `x` if it is present.";
+        "void set<T>::insert_all (set<T> more)" => change("insert_all(&)"), "Adds the elements of another set.";
+        "void set<T>::remove_all (set<T> others)" => change("remove_all(&)"), "Removes the elements of another set.";
         "void set<T>::clear ()" => Change(Mutation::SetClear), "Removes all elements.";
         "boolean set<T>::is_empty () const" => method("is_empty()"), "Whether the length is 0.";
         "boolean set<T>::contains (T x) const" => method("contains(&)"), "Whether the set contains `x`.";
+        "boolean set<T>::is_subset_of (set<T> other) const" => method("is_subset_of(&)"), "Whether `other` contains every element.";
+        "set<T> set<T>::union (set<T> other) const" => method("union(&)"), "The elements that are in either set.";
+        "set<T> set<T>::intersection (set<T> other) const" => method("intersection(&)"), "The elements that are in both sets.";
+        "set<T> set<T>::difference (set<T> other) const" => method("difference(&)"), "The elements that are not in `other`.";
         "T set<T>::first () const" => method("first()?"), "The first element. Raises `no_such_element` if the set is empty.";
         "T set<T>::last () const" => method("last()?"), "The last element. Raises `no_such_element` if the set is empty.";
         "list<T> set<T>::elements () const" => method("elements()"), "The elements in order.";

@@ -41,6 +41,7 @@ impl<'a> Checker<'a> {
                 ast::ItemKind::Class(class) => self.declare_class(class, doc, scope, false),
                 ast::ItemKind::Enum(item) => self.declare_enum(item, doc, scope),
                 ast::ItemKind::Typedef(item) => self.declare_typedef(item, doc, scope),
+                ast::ItemKind::Function(test) if test.is_test => self.declare_test(test, scope),
                 ast::ItemKind::Function(function) => {
                     self.declare_function(function, doc, scope, false);
                 }
@@ -259,6 +260,33 @@ impl<'a> Checker<'a> {
             });
             self.bind(&declarator.name, scope, Symbol::Global(id));
         }
+    }
+
+    /// Declares a test as a function that no name refers to.
+    fn declare_test(&mut self, test: &'a ast::Function, scope: Scope) {
+        if self.omits_tests {
+            self.program
+                .omitted_tests
+                .extend(test.body.as_ref().map(|body| test.head.to(body.span)));
+            return;
+        }
+        let (name, span) = (test.name.name.as_str(), test.name.span);
+        let path = self.program.qualified(name, scope.module);
+        if let Some(first) = self.test_names.insert(path, span) {
+            self.report(names::duplicate(name, span, first));
+        }
+        let id = FunctionId::at(self.program.functions.len());
+        self.program.functions.push(Function {
+            name: name.to_owned(),
+            span,
+            module: scope.module,
+            result: Type::Void,
+            is_test: true,
+            ..Function::default()
+        });
+        self.function_sources.push(Source::of(test, scope));
+        self.function_facts.push(Facts::default());
+        self.function_sets.push(vec![id]);
     }
 
     fn declare_function(

@@ -22,7 +22,7 @@ pub use signature::{Signature, Signer};
 pub use trust::{Keys, Trust, read_keys};
 pub use version::{
     CAPTURE_VERSION, CONTAINMENT_VERSION, KEYED_VERSION, MIXED_MODELS_VERSION, PARTITION_VERSION,
-    REST_VERSION, WAITING_VERSION,
+    REST_VERSION, RESULTS_VERSION, WAITING_VERSION,
 };
 pub use version::{VERSION_MAX, VERSION_MIN};
 

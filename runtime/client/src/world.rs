@@ -36,6 +36,9 @@ pub trait World: Send + Sync {
     fn monotonic(&self) -> Duration;
     fn random_bits(&self) -> u64;
     fn sleep(&self, pause: Duration);
+    /// Notes that `main` waits for at most this long, or has stopped waiting. A world that skips idle
+    /// time must not skip further.
+    fn limit_skip(&self, _most: Option<Duration>) {}
     /// Runs the closure on a new thread in this world.
     ///
     /// # Errors
@@ -114,6 +117,15 @@ impl Clock {
             Self::World(world) => world.random_bits(),
         }
     }
+}
+
+/// Runs a wait whose length a program has chosen.
+pub fn waiting_at_most<T>(most: Option<Duration>, wait: impl FnOnce() -> T) -> T {
+    let world = most.and_then(|_| here());
+    world.iter().for_each(|world| world.limit_skip(most));
+    let result = wait();
+    world.iter().for_each(|world| world.limit_skip(None));
+    result
 }
 
 /// Returns a parker for the current thread.

@@ -119,7 +119,7 @@ pub(crate) struct Driver {
     me: HostId,
     /// The access rules for connections.
     access: Arc<Access>,
-    logger: Logger,
+    logger: Arc<Logger>,
     ending: Arc<Ending>,
     /// The commit thread, which writes and syncs the logs of all replicas. Declared before
     /// `folder`, so that it finishes its writes before the folder's lock is released.
@@ -323,12 +323,14 @@ impl Driver {
     fn execute(&self, job: Job) -> (Finished, Duration) {
         let _guard = thread::PanicGuard;
         let start = Instant::now();
-        let finished = cmsl_object::output::in_host(|| match job.is_deterministic() {
+        let call = (Arc::clone(&job.entry), job.request);
+        let run = || match job.is_deterministic() {
             true => cmsl_object::limits::with_grants(Arc::clone(&self.gauge) as _, || {
                 job.run_contained()
             }),
             false => job.within(self.limits).run_contained(),
-        });
+        };
+        let finished = cmsl_object::output::in_host(|| self.logger.during(call, run));
         (finished, start.elapsed())
     }
 
@@ -345,7 +347,7 @@ impl Driver {
 
     /// Connects the view that a gateway has of the host to this kernel.
     fn attach(self: &Arc<Self>, host: &LocalHost) {
-        let (logger, driver) = (self.logger.clone(), Arc::downgrade(self));
+        let (logger, driver) = (Arc::clone(&self.logger), Arc::downgrade(self));
         let exposed = self
             .folder
             .as_ref()

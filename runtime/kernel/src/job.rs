@@ -21,7 +21,7 @@ use cmsl_base::sorted::SortedMap;
 use cmsl_client::call::{Call, NEVER, REFRESH, REFUSE, SETTLE};
 
 use crate::directory::Entry;
-use cmsl_base::identity::{ServerId, VERSION_MIN};
+use cmsl_base::identity::{RequestId, ServerId, VERSION_MIN};
 use cmsl_object::limits::{CallLimits, Interrupt, Shortage};
 use cmsl_object::{EFFECT_BYTES_MAX, Environment, Execution, Service, Verdict};
 use cmsl_protocol::{Bytes, Journaled, Step, Ticket};
@@ -40,6 +40,9 @@ const METHODS_MAX: usize = 4096;
 /// A method call that is ready to run.
 pub struct Job {
     pub(crate) server: ServerId,
+    /// The server and the call, for the lines that the method logs.
+    pub(crate) entry: Arc<Entry>,
+    pub(crate) request: RequestId,
     pub(crate) incarnation: Incarnation,
     pub(crate) priority: i32,
     pub(crate) ticket: Ticket,

@@ -116,7 +116,7 @@ impl ProtocolRecord {
             Replication::Executive => Self::Executive(executive::Record::read(from)?),
             Replication::Logical => Self::Logical(logical::Record::read(from, false)?),
             Replication::Timed => Self::Logical(logical::Record::read(from, true)?),
-            Replication::Bft | Replication::Backoff => Self::byzantine(kind, from.varint()?),
+            Replication::Bft | Replication::Backoff => Self::read_byzantine(kind, from.varint()?),
             Replication::Register => Self::Register(register::Record::read(from)?),
         })
     }

@@ -1,13 +1,13 @@
 //! The encoding of calls and replies. Arguments, results and exceptions are all passed by value.
 //!
 //! A call is the method number followed by the arguments. A reply starts with a tag that marks it
-//! as a result or an exception. An exception keeps its dynamic class and the position at which it
-//! was raised.
+//! as a result or an exception. An exception keeps its dynamic class, the position at which it was
+//! raised, and the calls that led there.
 
 use super::Damaged;
 use super::class::Attribute;
 use super::context::Context;
-use super::exception::{Cause, Outcome, Position, Predefined, Raised};
+use super::exception::{Cause, Outcome, Predefined, Raised, without_details};
 use super::graph::{Decoder, Encoder};
 use super::value::Value;
 use cmsl_base::schema::Type;
@@ -231,10 +231,19 @@ pub fn answer<T: Value>(value: &T, cx: &Context) -> Outcome<Answer> {
 /// Encodes an exception as a reply. An exception object that cannot be copied is sent as a
 /// `server_failed` that quotes its class name and message.
 pub(crate) fn encode_raised(raised: &Raised, cx: &Context) -> Vec<u8> {
+    encode_at(raised, &cx.position_text(raised), cx)
+}
+
+/// Like [`encode_raised`], with the chain of calls. Needs cluster version 4.
+pub(crate) fn encode_with_details(raised: &Raised, cx: &Context) -> Vec<u8> {
+    encode_at(raised, &raised.position_with_details(cx), cx)
+}
+
+fn encode_at(raised: &Raised, position: &str, cx: &Context) -> Vec<u8> {
     let begin = |tag: u8| {
         let mut encoder = Encoder::copy(cx.heap());
         encoder.out().u8(EXCEPTION);
-        encoder.out().str(&cx.position_text(raised));
+        encoder.out().str(position);
         encoder.out().u8(tag);
         encoder
     };
@@ -344,7 +353,7 @@ impl<'a> ReplyHead<'a> {
         let mut from = Reader::new(reply);
         let position = match from.u8()? {
             RESULT => return Ok(Self::Result(from.rest())),
-            EXCEPTION => from.str()?,
+            EXCEPTION => without_details(from.str()?),
             _ => return Err(WireError::BadTag("reply")),
         };
         if from.bool()? {
@@ -366,7 +375,7 @@ fn parse_reply<T>(decoder: &mut Decoder<'_>, read: Read<T>) -> Result<Outcome<T>
     match decoder.reader().u8()? {
         tag if tag == RESULT || tag == first_result => Ok(Ok(read(decoder)?)),
         tag if tag == EXCEPTION || tag == first_exception => {
-            let position = Position::Source(decoder.reader().str()?.to_owned());
+            let position = decoder.reader().str()?.to_owned();
             let cause = match decoder.reader().u8()? {
                 0 => {
                     let kind = usize::from(decoder.reader().u8()?);
@@ -378,7 +387,7 @@ fn parse_reply<T>(decoder: &mut Decoder<'_>, read: Read<T>) -> Result<Outcome<T>
                 1 => Cause::Object(decoder.reference_to()?),
                 _ => return Err(Damaged::new("an exception of an unknown kind")),
             };
-            Ok(Err(Raised::at(cause, position)))
+            Ok(Err(Raised::received(cause, &position)))
         }
         _ => Err(Damaged::new("neither a result nor an exception")),
     }

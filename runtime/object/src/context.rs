@@ -204,6 +204,13 @@ impl Context {
         let found = files.find_map(|file| file.at(location.file(), location.line()));
         found.unwrap_or_default()
     }
+
+    /// Returns the name of the CMSL function that contains a location, or an empty string.
+    pub(crate) fn function_of(&self, location: &Location<'_>) -> &'static str {
+        let mut files = self.code.positions.iter();
+        let found = files.find_map(|file| file.function_at(location.file(), location.line()));
+        found.unwrap_or_default()
+    }
 }
 
 impl<S: AnyStore + ?Sized> Context<S> {
@@ -365,7 +372,8 @@ pub fn sleep(seconds: f64, cx: &mut Context) {
     }
     if let Ok(mut duration) = Duration::try_from_secs_f64(seconds) {
         if let Some(connector) = cx.connector.as_ref().filter(|_| !cx.is_in_method()) {
-            duration = duration.saturating_sub(connector.complete_operations(duration));
+            let complete = || connector.complete_operations(duration);
+            duration = duration.saturating_sub(world::waiting_at_most(Some(duration), complete));
         }
         crate::limits::before_sleep(duration);
         cmsl_base::thread::waits();

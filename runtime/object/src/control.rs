@@ -2,7 +2,7 @@
 
 use super::context::{Code, Context};
 use super::definition::Classes;
-use super::exception::{Outcome, Predefined, Raised};
+use super::exception::{Outcome, Raised};
 use super::reference::Ref;
 use super::store::{AnyStore, Store};
 use super::{Start, observe};
@@ -11,8 +11,7 @@ use std::io::Write as _;
 /// The exit status after an uncaught exception in `main`.
 pub const STATUS_UNCAUGHT: i32 = 101;
 
-/// Runs `main` and returns the exit status. Prints the class, message and position of an uncaught
-/// exception to standard error.
+/// Runs `main` and returns the exit status. Reports an uncaught exception on standard error.
 pub fn run_main<S: Store + Default>(
     code: &'static Code,
     start: Start,
@@ -36,6 +35,9 @@ fn exit_status(outcome: Outcome<i32>, cx: &Context) -> i32 {
             let _ = writeln!(stderr, "uncaught {class}: {message}");
             if !position.is_empty() {
                 let _ = writeln!(stderr, "  raised at {position}");
+            }
+            for line in raised.details(cx) {
+                let _ = writeln!(stderr, "  {line}");
             }
             STATUS_UNCAUGHT
         }
@@ -62,36 +64,6 @@ pub enum Flow<T> {
 #[inline]
 pub fn attempt<T>(body: impl FnOnce() -> Outcome<T>) -> Outcome<T> {
     body()
-}
-
-macro_rules! conditions {
-    ($($(#[$doc:meta])* $name:ident = $kind:ident;)*) => {$(
-        $(#[$doc])*
-        ///
-        /// # Errors
-        /// Raises the exception for this kind of check, with the message `what`, if `holds` is
-        /// false.
-        #[track_caller]
-        pub fn $name(holds: bool, what: &str) -> Outcome<()> {
-            observe::checked(what, (!holds).then_some(Predefined::$kind));
-            if holds {
-                Ok(())
-            } else {
-                Err(Raised::predefined(Predefined::$kind, what))
-            }
-        }
-    )*};
-}
-
-conditions! {
-    /// `assert`
-    assertion = AssertionFailed;
-    /// `pre`
-    precondition = PreconditionFailed;
-    /// `post`
-    postcondition = PostconditionFailed;
-    /// `invariant`
-    invariant = InvariantFailed;
 }
 
 /// Maximum `n` in `new C[n]`.

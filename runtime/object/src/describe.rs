@@ -158,6 +158,25 @@ pub(crate) fn abridged(mut text: String) -> String {
     text
 }
 
+/// Returns the beginning of a description, without formatting all of a large value.
+pub(crate) fn brief(describe: &dyn Fn(&mut fmt::Formatter<'_>) -> fmt::Result) -> String {
+    struct Limited(String);
+
+    impl fmt::Write for Limited {
+        fn write_str(&mut self, text: &str) -> fmt::Result {
+            let end = text.floor_char_boundary(ABRIDGED_BYTES_MAX - self.0.len());
+            self.0.push_str(text.get(..end).unwrap_or_default());
+            (end == text.len()).then_some(()).ok_or(fmt::Error)
+        }
+    }
+
+    let mut text = Limited(String::new());
+    if write!(text, "{}", fmt::from_fn(describe)).is_err() {
+        text.0.push('…');
+    }
+    text.0
+}
+
 /// Lists the differences between two states. Returns nothing if `before` is empty, because the
 /// state of a new server is not a change.
 pub(crate) fn changes(before: &[DescribedObject], after: &[DescribedObject]) -> Vec<String> {

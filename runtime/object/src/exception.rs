@@ -3,11 +3,17 @@
 //! Generated code propagates a [`Raised`] with `?`, as the error of an [`Outcome`]. An exception
 //! raised by the runtime is only a kind and a message. It becomes a heap object when it is caught.
 
+mod details;
+
+pub use details::Traced;
+pub(crate) use details::without_details;
+
 use super::class::{Attribute, Class, ClassInfo, Field, Object};
 use super::context::Context;
 use super::reference::Ref;
 use super::unknown::OutcomeUnknown;
 use super::value::Text;
+use details::Details;
 use std::any::TypeId;
 use std::fmt;
 use std::panic::Location;
@@ -23,6 +29,7 @@ pub struct Raised(Box<Inner>);
 struct Inner {
     cause: Cause,
     position: Position,
+    details: Details,
 }
 
 /// The content of an exception.
@@ -250,7 +257,22 @@ impl Raised {
     }
 
     pub(crate) fn at(cause: Cause, position: Position) -> Raised {
-        Raised(Box::new(Inner { cause, position }))
+        Raised(Box::new(Inner {
+            cause,
+            position,
+            details: Details::default(),
+        }))
+    }
+
+    /// Turns the exception into another one that was raised at the same place.
+    pub(crate) fn with_cause(mut self, cause: Cause) -> Raised {
+        self.0.cause = cause;
+        self
+    }
+
+    pub(crate) fn with_position(mut self, position: Position) -> Raised {
+        self.0.position = position;
+        self
     }
 
     /// `throw object`. Throwing `null` raises `null_reference`.
@@ -265,6 +287,7 @@ impl Raised {
         let inner = Inner {
             cause: Cause::Object(object.retyped()),
             position: Position::Code(Location::caller()),
+            details: Details::default(),
         };
         Raised(Box::write(place, inner))
     }

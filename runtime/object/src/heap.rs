@@ -297,6 +297,10 @@ impl Heap {
         Some((root, Server { id, class }))
     }
 
+    pub(crate) fn server(&self) -> Option<ServerId> {
+        self.server
+    }
+
     /// Whether every stored class has the same attributes in this program.
     pub(crate) fn has_same_classes(&self) -> bool {
         self.definitions.are_all_own()

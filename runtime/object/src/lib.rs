@@ -36,6 +36,7 @@ pub mod atomic;
 mod blob_store;
 mod call;
 mod cells;
+mod check;
 mod class;
 mod context;
 mod control;
@@ -50,6 +51,7 @@ mod heap;
 mod host;
 pub mod limits;
 mod loan;
+pub mod log;
 mod observe;
 pub mod output;
 #[warn(missing_docs)]
@@ -88,18 +90,17 @@ pub use call::{Answer, Arguments, Call, Many, Parameters, ReplyHead, answer};
 pub use call::{decode_reply, decode_reply_with, exhausted, is_refusal, raised, reentrant};
 pub use cells::{Arrival, Cells};
 pub use cells::{CellAccess, CellAttributes};
+pub use check::{Check, assertion, invariant, postcondition, precondition};
 pub use class::{Attribute, Class, ClassInfo, Field, Object};
 pub use context::{Code, Context, host, print, println, sleep};
-pub use control::{
-    Flow, assertion, attempt, invariant, postcondition, precondition, run_main, several,
-};
+pub use control::{Flow, STATUS_UNCAUGHT, attempt, run_main, several};
 pub use definition::described_class;
 pub use definition::texts_of;
 pub use exception::{
     ArithmeticError, AssertionFailed, BadCast, Exception, IndexOutOfRange, InvariantFailed,
     NoSuchElement, NullReference, Outcome, PREDEFINED, PostconditionFailed, PreconditionFailed,
-    Predefined, Raised, ReentrantCall, ResourceExhausted, ServerFailed, TimeoutExpired, caught,
-    throw,
+    Predefined, Raised, ReentrantCall, ResourceExhausted, ServerFailed, TimeoutExpired, Traced,
+    caught, throw,
 };
 pub use external::is_inside_embedded;
 pub use external::{Extern, ExternResult, drawn, embedded, enumerator, within_depth};
@@ -109,7 +110,6 @@ pub use header::{Executors, Timing};
 pub use heap::{Collector, Garbage, Marking, collect_eagerly};
 pub use host::Host;
 pub use loan::{Loan, Sequence};
-pub use observe::note_operand;
 pub use parameters::{append_names, append_trailer};
 pub use positions::Positions;
 pub use program::{Program, ServerClass, Start};

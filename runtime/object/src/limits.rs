@@ -140,6 +140,7 @@ struct Meter {
     allocated: Cell<u64>,
     is_legacy: Cell<bool>,
     copies_parts: Cell<bool>,
+    has_old_results: Cell<bool>,
     /// Bytes allocated since the last check.
     fresh: Cell<usize>,
     /// Bytes allocated up to the last check.
@@ -162,6 +163,7 @@ thread_local! {
             allocated: Cell::new(0),
             is_legacy: Cell::new(false),
             copies_parts: Cell::new(false),
+            has_old_results: Cell::new(false),
             fresh: Cell::new(0),
             made: Cell::new(0),
             made_max: Cell::new(u64::MAX),
@@ -245,6 +247,15 @@ pub(crate) fn copy_parts() {
 /// Whether slices and ranges must be copies.
 pub(crate) fn copies_parts() -> bool {
     METER.with(|meter| meter.copies_parts.get())
+}
+
+/// Declares that the running call must compute what release 0.3.0 computes, even where that is wrong.
+pub(crate) fn keep_old_results() {
+    METER.with(|meter| meter.has_old_results.set(true));
+}
+
+pub(crate) fn has_old_results() -> bool {
+    METER.with(|meter| meter.has_old_results.get())
 }
 
 /// Like [`make`] for `count` values, which only a legacy call counts.
@@ -392,6 +403,7 @@ impl Meter {
         self.held_max.set(usize::MAX);
         self.is_legacy.set(false);
         self.copies_parts.set(false);
+        self.has_old_results.set(false);
         self.made_max.set(u64::MAX);
         self.ends.set(None);
         self.sleep_left.set(None);

@@ -8,8 +8,7 @@ mod checks;
 mod executions;
 
 pub(crate) use blocks::{block_called, block_ended};
-pub use checks::note_operand;
-pub(crate) use checks::{checked, uncaught};
+pub(crate) use checks::{check_failed, uncaught};
 pub use executions::{Executions, queued, raised, resume, returned, suspend};
 
 use super::call::Arguments;

@@ -1,5 +1,8 @@
 //! Maps locations in generated Rust to positions in the CMSL source.
 
+/// Sorted by line. Each entry applies up to the line of the next entry.
+type Lines = &'static [(u32, &'static str)];
+
 /// The source positions of one generated file.
 pub struct Positions {
     /// The value of `file!()` where this table is defined. It shows how rustc names the files of the
@@ -7,13 +10,22 @@ pub struct Positions {
     pub origin: &'static str,
     /// The path of the file relative to the folder of `origin`, or `None` for `origin` itself.
     pub file: Option<&'static str>,
-    /// Sorted by line. Each entry applies up to the line of the next entry.
-    pub lines: &'static [(u32, &'static str)],
+    pub lines: Lines,
+    /// The names of the functions, as CMSL writes them.
+    pub functions: Lines,
 }
 
 impl Positions {
     /// Returns the source position of a line, or `None` if the table does not cover it.
     pub(crate) fn at(&self, file: &str, line: u32) -> Option<&'static str> {
+        self.find(self.lines, file, line)
+    }
+
+    pub(crate) fn function_at(&self, file: &str, line: u32) -> Option<&'static str> {
+        self.find(self.functions, file, line)
+    }
+
+    fn find(&self, lines: Lines, file: &str, line: u32) -> Option<&'static str> {
         let folder = self
             .origin
             .trim_end_matches(|char| !std::path::is_separator(char));
@@ -24,9 +36,8 @@ impl Positions {
         if !is_covered {
             return None;
         }
-        let after = self.lines.partition_point(|(known, _)| *known <= line);
-        let (_, position) = self.lines.get(after.checked_sub(1)?)?;
-        Some(position)
+        let after = lines.partition_point(|(known, _)| *known <= line);
+        Some(lines.get(after.checked_sub(1)?)?.1)
     }
 }
 
@@ -39,6 +50,7 @@ mod tests {
             origin: "src/positions.rs",
             file,
             lines: &[(5, "first"), (9, "second")],
+            functions: &[],
         }
     }
 

@@ -141,7 +141,8 @@ pub(crate) fn named(class: &str, raised: Raised, call: &[u8], environment: &Envi
                 None => why.clone(),
             };
             let why = format!("{class}: {}: {why}", called(call, environment));
-            Raised::at(Cause::Predefined(*kind, why), raised.position().clone())
+            let cause = Cause::Predefined(*kind, why);
+            raised.with_cause(cause)
         }
         Cause::Predefined(..) | Cause::Object(_) | Cause::Stopped => raised,
     }

@@ -355,6 +355,10 @@ impl Service for Replica {
         std::mem::take(&mut self.lock_events)
     }
 
+    fn runs_program(&self) -> bool {
+        true
+    }
+
     fn has_waiting_methods(&self) -> bool {
         !self.class.waiting.is_empty()
     }

@@ -85,6 +85,9 @@ pub struct Environment {
     pub logged_version: Option<u16>,
     /// The cluster version whose formats the execution may write. It is the same in every replay.
     pub format_version: u16,
+    /// Whether methods give the results of cluster version 4 regardless of `format_version`, because no
+    /// earlier release can execute the same call.
+    pub has_current_results: bool,
     /// The fingerprint of the code of the server's class.
     pub code: u64,
     /// Receives the timer or the waiting call that is running.
@@ -107,6 +110,7 @@ impl Environment {
         Environment {
             now,
             seed,
+            has_current_results: true,
             ..Environment::default()
         }
     }
@@ -245,6 +249,11 @@ pub trait Service: Send {
     /// Returns what the latest execution has had to do with the locks of atomic blocks.
     fn take_lock_events(&mut self) -> crate::LockEvents {
         crate::LockEvents::default()
+    }
+
+    /// Whether the methods are CMSL code, as opposed to those of the directory or of a blob store.
+    fn runs_program(&self) -> bool {
+        false
     }
 
     /// Whether the class has a method with `when`.

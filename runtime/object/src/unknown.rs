@@ -11,7 +11,7 @@ use super::call::decode_reply;
 use super::class::{Attribute, Class, ClassInfo, Object};
 use super::context::Context;
 use super::exception::{
-    Cause, Exception, Outcome, Position, Predefined, Raised, ServerFailed, predefined_class,
+    Cause, Exception, Outcome, Predefined, Raised, ServerFailed, predefined_class,
 };
 use super::reference::Ref;
 use super::remote::raise_call_error;
@@ -78,11 +78,7 @@ pub(crate) fn convert_escaping(raised: Raised, cx: &Context) -> Raised {
         return raised;
     };
     let message = UnknownCall::left_out_of(&message);
-    let position = Position::Source(cx.position_text(&raised));
-    Raised::at(
-        Cause::Predefined(Predefined::ServerFailed, message),
-        position,
-    )
+    raised.with_cause(Cause::Predefined(Predefined::ServerFailed, message))
 }
 
 /// Returns the message of `object` if its class is exactly `outcome_unknown` or `server_failed`,

@@ -8,6 +8,7 @@ use super::BEGIN;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::HostId;
 use cmsl_base::sorted::SortedMap;
+use std::time::Duration;
 
 const MILLION: i128 = 1_000_000;
 
@@ -28,6 +29,11 @@ impl Skew {
             offset: ahead - gained,
             drift,
         }
+    }
+
+    fn stepped(self, time: Duration) -> Self {
+        let offset = self.offset + i64::try_from(time.as_nanos()).unwrap_or_default();
+        Self { offset, ..self }
     }
 
     fn rate(self) -> i128 {
@@ -66,10 +72,33 @@ fn after_begin(nanos: i128) -> Time {
 pub(crate) struct Clocks {
     settings: SortedMap<u64, Skew>,
     current: SortedMap<HostId, u64>,
+    /// The idle time that has been skipped, by which all correct clocks are ahead of the true time.
+    skipped: Duration,
 }
 
 impl Clocks {
+    /// Gives a machine's clock this error against the correct clocks.
     pub(crate) fn set(&mut self, machine: HostId, skew: Skew) {
+        self.add(machine, skew.stepped(self.skipped));
+    }
+
+    /// Steps the clocks of these machines, and that of `main`.
+    pub(crate) fn skip(&mut self, machines: impl Iterator<Item = HostId>, time: Duration) {
+        self.skipped += time;
+        for machine in machines {
+            self.add(machine, self.setting(self.current(machine)).stepped(time));
+        }
+    }
+
+    pub(crate) fn skipped(&self) -> Duration {
+        self.skipped
+    }
+
+    pub(crate) fn of_main(&self) -> Skew {
+        Skew::default().stepped(self.skipped)
+    }
+
+    fn add(&mut self, machine: HostId, skew: Skew) {
         let number = self.settings.len() as u64 + 1;
         self.settings.insert(number, skew);
         self.current.insert(machine, number);
@@ -88,7 +117,6 @@ impl Clocks {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::time::Duration;
 
     #[test]
     fn timer_of_a_drifting_clock_never_fires_early() {

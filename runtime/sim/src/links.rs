@@ -259,6 +259,7 @@ impl Links for Simulated {
 
     fn wait(&mut self, deadline: Option<Time>) {
         // Even a poll takes time, so that other threads get to run.
+        let skipped = self.shared.inner().clocks.skipped();
         let deadline = {
             let inner = self.shared.inner();
             let place = inner.ends.get(&self.ends).and_then(|ends| ends.place);
@@ -268,11 +269,11 @@ impl Links for Simulated {
         loop {
             {
                 let mut inner = self.shared.inner();
-                let now = inner.now;
+                let (now, has_skipped) = (inner.now, inner.clocks.skipped() != skipped);
                 let Some(ends) = inner.ends.get_mut(&self.ends) else {
                     return;
                 };
-                if !ends.events.is_empty() || deadline.is_some_and(|at| at <= now) {
+                if !ends.events.is_empty() || has_skipped || deadline.is_some_and(|at| at <= now) {
                     return;
                 }
                 ends.waiter = Some(Scheduler::me());

@@ -2,6 +2,7 @@
 
 mod injection;
 mod schedule;
+mod skip;
 mod trial;
 mod verdict;
 

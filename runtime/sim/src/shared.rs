@@ -71,6 +71,8 @@ pub(crate) struct Inner {
     /// Starts the replicas with the protocol settings of this run.
     pub starter: Starter,
     pub clocks: Clocks,
+    /// The time on its own clock at which `main` ends a sleep or a wait with a timeout.
+    pub main_wakes: Option<Time>,
     /// The location of the method that the director is running inline, if any.
     pub inline: Place,
     /// Total time that the inline method has slept.
@@ -151,7 +153,10 @@ impl Inner {
 
     /// Returns the clock error at a location.
     pub(crate) fn skew(&self, place: Place) -> Skew {
-        place.map_or_else(Skew::default, |(_, setting)| self.clocks.setting(setting))
+        place.map_or_else(
+            || self.clocks.of_main(),
+            |(_, setting)| self.clocks.setting(setting),
+        )
     }
 
     /// Returns the location of a thread that starts on a machine now.
@@ -218,6 +223,7 @@ impl Shared {
                 ends: SortedMap::new(),
                 next: 0,
                 clocks: Clocks::default(),
+                main_wakes: None,
                 inline: None,
                 slept: Duration::ZERO,
                 replace_after: Duration::MAX,

@@ -41,7 +41,7 @@ impl World for SimulatedWorld {
     fn monotonic(&self) -> Duration {
         let mut inner = self.shared.inner();
         inner.now = inner.now + LOOK;
-        inner.now.since(BEGIN)
+        inner.now.since(BEGIN) + inner.clocks.skipped()
     }
 
     fn random_bits(&self) -> u64 {
@@ -56,10 +56,30 @@ impl World for SimulatedWorld {
             inner.slept = inner.slept.saturating_add(pause);
             return;
         }
-        let now = || self.shared.inner().now;
-        let until = now() + pause;
-        while now() < until {
+        let now = || {
+            let inner = self.shared.inner();
+            (inner.now, inner.clocks.skipped())
+        };
+        let ((began, skipped), outer) = (now(), self.shared.inner().main_wakes);
+        self.limit_skip(Some(pause));
+        loop {
+            let (now, all_skipped) = now();
+            let until = began + pause.saturating_sub(all_skipped - skipped);
+            if now >= until {
+                break;
+            }
             self.shared.wait(Some(until));
+        }
+        if self.place.is_none() {
+            self.shared.inner().main_wakes = outer;
+        }
+    }
+
+    fn limit_skip(&self, most: Option<Duration>) {
+        if self.place.is_none() && Scheduler::me() != Actor::DIRECTOR {
+            let mut inner = self.shared.inner();
+            let now = inner.clocks.of_main().local(inner.now);
+            inner.main_wakes = most.map(|most| now + most);
         }
     }
 

@@ -35,6 +35,9 @@ pub(super) fn simulate(program: &'static Program, given: SimOptions) -> Result<i
     if let Some((lasted, _)) = given.baseline.filter(|_| given.is_impatient) {
         trial.suspect_hangs(lasted);
     }
+    if given.skips_idle_time {
+        trial.skip_idle_time();
+    }
     let steps = given.step.map(|next| Steps {
         next,
         show: Box::new(stop),
@@ -68,6 +71,7 @@ pub(super) struct SimOptions {
     /// fixed average intervals, and include no outages.
     baseline: Option<(Duration, u64)>,
     is_impatient: bool,
+    skips_idle_time: bool,
     shows_history: bool,
     is_json: bool,
     /// The file for the diagram of the run.
@@ -124,6 +128,7 @@ fn syntax() -> clap::Command {
                 "impatient",
                 "End the run if main takes much longer than in the baseline",
             ),
+            flag("skip-idle", "Skip the time in which main only waits"),
             flag("history", "Print the whole history"),
             flag("json", "Print the outcome for `cmsl sim` to read"),
             option("beyond", "yes|no", beyond),
@@ -190,6 +195,7 @@ fn sim_options(matches: &ArgMatches) -> Result<SimOptions, String> {
         faults,
         baseline,
         is_impatient: matches.get_flag("impatient"),
+        skips_idle_time: matches.get_flag("skip-idle"),
         shows_history: matches.get_flag("history"),
         is_json: matches.get_flag("json"),
         picture,

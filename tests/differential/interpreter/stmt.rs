@@ -107,7 +107,8 @@ impl<'a> Interpreter<'a> {
                 let span = stmt.span;
                 return Err(Stop::Raised(Raised { object, span }));
             }
-            StmtKind::Assert(condition) => {
+            StmtKind::Assert(_, message) if !message.is_empty() => return abandon("a message"),
+            StmtKind::Assert(condition, _) => {
                 if !self.holds(condition, frame)? {
                     let text = self.text(condition.span);
                     return Err(self.raise("assertion_failed", text, stmt.span));

@@ -54,7 +54,7 @@ pub struct Case {
     pub servers: Vec<String>,
     args: Vec<String>,
     status: i32,
-    stderr: Option<String>,
+    stderr: Vec<String>,
     only: Option<Place>,
     /// The rule for which the program prints something else under `model byzantine`.
     not_byzantine: Option<String>,
@@ -110,7 +110,7 @@ impl Case {
             servers,
             args: Vec::new(),
             status: 0,
-            stderr: None,
+            stderr: Vec::new(),
             only: None,
             not_byzantine: None,
             not_logical: false,
@@ -125,19 +125,21 @@ impl Case {
         externs: Option<String>,
         expected: Expected,
     ) -> Result<Case, String> {
-        let said = |what: &str| {
+        let all = |what: &str| -> Vec<String> {
             text.lines()
                 .take_while(|line| line.starts_with("//"))
-                .find_map(|line| line.strip_prefix(&format!("// {what}: ")))
+                .filter_map(|line| line.strip_prefix(&format!("// {what}: ")))
                 .map(str::to_owned)
+                .collect()
         };
+        let said = |what: &str| all(what).into_iter().next();
         let (rust, servers) = compile_with(path, text, externs.as_deref())?;
         Ok(Case {
             args: said("args").map_or(Vec::new(), |args| {
                 args.split_whitespace().map(str::to_owned).collect()
             }),
             status: said("status").map_or(0, |status| status.parse().unwrap()),
-            stderr: said("stderr"),
+            stderr: all("stderr"),
             not_byzantine: said("not byzantine"),
             not_logical: said("not logical").is_some(),
             only: said("hosts").map(|hosts| match hosts.as_str() {
@@ -216,10 +218,12 @@ impl Case {
         if outcome.stdout != expected {
             let _ = writeln!(report, "printed\n{}instead of\n{expected}", outcome.stdout);
         }
-        if let Some(stderr) = &self.stderr
-            && !outcome.stderr.contains(stderr)
-        {
-            let _ = writeln!(report, "stderr does not contain \"{stderr}\"");
+        let mut rest = outcome.stderr.as_str();
+        for part in &self.stderr {
+            match rest.split_once(part) {
+                Some((_, after)) => rest = after,
+                None => drop(writeln!(report, "stderr does not contain \"{part}\"")),
+            }
         }
         report
     }

@@ -54,7 +54,7 @@ impl Example {
         if !runs.plan.is_random() && self.outcome.faults.len() == self.original_faults {
             return Ok(());
         }
-        let name = format!("sim-{}.faults", self.seed);
+        let name = runs.plan.file_stem(self.seed) + ".faults";
         let text = runs
             .plan
             .file(self.seed, runs.hosts, &self.outcome.faults, Path::new("."));
@@ -67,7 +67,7 @@ impl Example {
 
     /// Writes the diagram of the run.
     pub(super) fn draw(&mut self, runs: &Runs) -> Result<(), Failure> {
-        let name = format!("sim-{}.svg", self.seed);
+        let name = runs.plan.file_stem(self.seed) + ".svg";
         runs.run(&Run {
             picture: Some(Path::new(&name)),
             patience: if self.outcome.is_hang() {

@@ -3,7 +3,8 @@
 //! `cmsl sim` writes a replay file when a run fails. The file has a header with the parameters of
 //! the run, followed by one injected fault per line in the format that the simulator prints.
 
-use crate::args::{self, Recording, Sim};
+use super::suite::is_program;
+use crate::args::{self, Recording, Sim, Test};
 use crate::failure::Failure;
 use crate::shape::{Asked, TOLERANCE_MAX};
 use std::path::{Path, PathBuf};
@@ -12,8 +13,11 @@ use std::path::{Path, PathBuf};
 const AT_MOST: u64 = 3600;
 
 /// The parameters that determine a run.
-pub(super) struct Plan {
+#[derive(Clone)]
+pub(in crate::commands) struct Plan {
     pub program: PathBuf,
+    /// The test that runs in place of `main`.
+    pub test: Option<String>,
     pub seed: u64,
     pub asked: Asked,
     /// The value of `--liars`.
@@ -81,6 +85,7 @@ impl Plan {
             liars: command.liars.or(head.liars),
             byzantine: None,
             program,
+            test: command.test.clone().or(head.test),
             outside,
             seed: command.seed.or(head.seed).unwrap_or(1),
             faults,
@@ -89,6 +94,44 @@ impl Plan {
             arguments,
             shows_history: command.history,
         })
+    }
+
+    /// Returns the plan for the tests of a program, with random faults.
+    pub(in crate::commands) fn of_tests(command: &Test) -> Result<Self, Failure> {
+        let outside = command.outside.iter().cloned().map(found);
+        Ok(Self {
+            program: command.file.clone(),
+            test: None,
+            seed: 1,
+            asked: Asked {
+                hosts: command.hosts,
+                byzantine: command.byzantine,
+            },
+            liars: None,
+            byzantine: None,
+            faults: "all".to_owned(),
+            beyond: false,
+            at_most: command.at_most,
+            outside: outside.collect::<Result<_, _>>()?,
+            arguments: Vec::new(),
+            shows_history: false,
+        })
+    }
+
+    /// Returns the name of the files about a failed run, without their extension.
+    pub(super) fn file_stem(&self, seed: u64) -> String {
+        let Some(test) = &self.test else {
+            return format!("sim-{seed}");
+        };
+        let words = test.split(|c: char| !c.is_ascii_alphanumeric());
+        let words: Vec<&str> = words.filter(|it| !it.is_empty()).collect();
+        // The hash tells apart names that differ only in what is left out.
+        let hash = blake3::hash(test.as_bytes()).to_hex();
+        format!(
+            "sim-{:.40}-{hash:.4}-{seed}",
+            words.join("-"),
+            hash = hash.as_str()
+        )
     }
 
     /// Records the kind of cluster that was chosen, and checks `--liars` against it.
@@ -103,15 +146,30 @@ impl Plan {
         }))
     }
 
+    /// Returns the arguments of the program. A program of tests takes the name of the one to run.
+    pub(super) fn main_arguments(&self) -> &[String] {
+        match &self.test {
+            Some(test) if !is_program(test) => std::slice::from_ref(test),
+            _ => &self.arguments,
+        }
+    }
+
     /// Whether the seed determines the faults.
     pub(super) fn is_random(&self) -> bool {
         ["all", "delays", "tolerated"].contains(&self.faults.as_str())
     }
 
     /// Returns the command line that runs a seed without faults.
-    pub(super) fn without_faults(&self, seed: u64, hosts: u16) -> String {
+    pub(in crate::commands) fn without_faults(&self, seed: u64, hosts: u16) -> String {
         let program = quoted(&self.program.display().to_string());
-        let mut command = format!("cmsl sim {program} --seed {seed} --hosts {hosts} --faults none");
+        let test = self
+            .test
+            .as_ref()
+            .map(|it| format!(" --test={}", quoted(it)));
+        let mut command = format!(
+            "cmsl sim {program}{} --seed {seed} --hosts {hosts} --faults none",
+            test.unwrap_or_default()
+        );
         if let Some((tolerance, liars)) = self.byzantine {
             command.push_str(&format!(" --byzantine {tolerance} --liars {liars}"));
         } else if self.asked.byzantine.is_some() {
@@ -153,6 +211,9 @@ impl Plan {
             text.push_str(&format!("byzantine: {tolerance}\nliars: {liars}\n"));
         } else if self.asked.byzantine.is_some() {
             text.push_str("byzantine: 0\n");
+        }
+        if let Some(test) = &self.test {
+            text.push_str(&format!("test: {}\n", escape(test)));
         }
         if self.beyond {
             text.push_str("beyond: yes\n");
@@ -200,6 +261,7 @@ fn found(recording: Recording) -> Result<Recording, Failure> {
 #[derive(Debug, Default, PartialEq)]
 struct Header {
     program: Option<PathBuf>,
+    test: Option<String>,
     seed: Option<u64>,
     hosts: Option<u16>,
     byzantine: Option<u16>,
@@ -225,6 +287,7 @@ impl Header {
                     let path = unescape(value).ok_or_else(wrong)?;
                     head.program = Some(folder.map_or(PathBuf::from(&path), |at| at.join(&path)));
                 }
+                "test" => head.test = Some(unescape(value).ok_or_else(wrong)?),
                 "seed" => head.seed = Some(value.parse().map_err(|_| wrong())?),
                 "hosts" => {
                     let hosts = value
@@ -301,6 +364,7 @@ mod tests {
     #[test]
     fn replay_file_round_trips() {
         let plan = Plan {
+            test: Some("a \"test\"".to_owned()),
             byzantine: None,
             program: PathBuf::from("no such folder/a \"b\".cmsl"),
             seed: u64::MAX,
@@ -327,6 +391,7 @@ mod tests {
         assert_eq!(
             head,
             Header {
+                test: plan.test.clone(),
                 byzantine: None,
                 liars: None,
                 program: Some(Path::new("/there").join(&plan.program)),

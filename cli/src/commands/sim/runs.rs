@@ -5,15 +5,16 @@ use crate::failure::Failure;
 use serde::Deserialize;
 use std::io::{self, BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::{Child, Command, Stdio};
 
 /// Precedes the outcome, which the simulator prints as JSON after the program's own output.
 const OUTCOME: &[u8] = b"\x01outcome ";
 /// The seed of the baseline. It is fixed, so that a seed has the same faults alone and in a range.
 const BASELINE_SEED: u64 = 0;
+const CAPTURED_BYTES_MAX: usize = 1 << 20;
 
 /// Launches simulations of one program.
-pub(super) struct Runs {
+pub(in crate::commands) struct Runs {
     pub plan: Plan,
     pub hosts: u16,
     executable: PathBuf,
@@ -24,7 +25,7 @@ pub(super) struct Runs {
 
 /// The inputs that differ between the runs of a program.
 #[derive(Clone, Copy)]
-pub(super) struct Run<'a> {
+pub(in crate::commands) struct Run<'a> {
     pub seed: u64,
     /// The faults to inject, one line each, in place of those of the plan.
     pub faults: Option<&'a [String]>,
@@ -35,7 +36,7 @@ pub(super) struct Run<'a> {
 
 /// The time for which a run waits for `main` to exit.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Patience {
+pub(in crate::commands) enum Patience {
     /// The time limit of the plan.
     Full,
     /// A few times as long as the baseline. That saves much time, but a hang is only a suspicion.
@@ -44,14 +45,16 @@ pub(super) enum Patience {
 
 /// The handling of the program's own output, and of the lines about faults.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Output {
+pub(in crate::commands) enum Output {
     Shown,
     Discarded,
+    /// Standard output and standard error are kept in the outcome.
+    Captured,
 }
 
 /// The result of one run.
 #[derive(Clone, Debug, Deserialize)]
-pub(super) struct Outcome {
+pub(in crate::commands) struct Outcome {
     pub failure: Option<Found>,
     /// How the program stopped, if the faults allowed it to.
     pub stopped: Option<String>,
@@ -64,11 +67,14 @@ pub(super) struct Outcome {
     pub progress: u64,
     /// The report for the user.
     pub text: String,
+    /// The output of the program, if it was captured.
+    #[serde(skip)]
+    pub output: Vec<u8>,
 }
 
 /// The failure of a run.
 #[derive(Clone, Debug, Deserialize)]
-pub(super) struct Found {
+pub(in crate::commands) struct Found {
     pub kind: String,
     /// The same for all runs that fail in the same way.
     pub signature: String,
@@ -79,11 +85,11 @@ pub(super) struct Found {
 }
 
 impl Outcome {
-    pub(super) fn signature(&self) -> Option<&str> {
+    pub(in crate::commands) fn signature(&self) -> Option<&str> {
         self.failure.as_ref().map(|found| found.signature.as_str())
     }
 
-    pub(super) fn is_hang(&self) -> bool {
+    pub(in crate::commands) fn is_hang(&self) -> bool {
         self.failure
             .as_ref()
             .is_some_and(|found| found.kind == "hang")
@@ -92,7 +98,7 @@ impl Outcome {
 
 impl Runs {
     /// Measures the baseline, if the plan has random faults.
-    pub(super) fn new(
+    pub(in crate::commands) fn new(
         plan: Plan,
         executable: PathBuf,
         hosts: u16,
@@ -118,7 +124,7 @@ impl Runs {
     }
 
     /// Returns the run of the plan with this seed, without output.
-    pub(super) fn planned(&self, seed: u64) -> Run<'static> {
+    pub(in crate::commands) fn planned(&self, seed: u64) -> Run<'static> {
         Run {
             seed,
             faults: None,
@@ -129,7 +135,7 @@ impl Runs {
     }
 
     /// Returns the command for a run. The caller appends more options and the program's arguments.
-    pub(super) fn command(&self, seed: u64, faults: &str) -> Command {
+    pub(in crate::commands) fn command(&self, seed: u64, faults: &str) -> Command {
         let mut command = Command::new(&self.executable);
         command
             .arg("sim")
@@ -140,6 +146,7 @@ impl Runs {
             .args(["--seconds", &self.plan.at_most.to_string()])
             .args(self.baseline.iter().flat_map(|it| ["--baseline", it]))
             .args(self.plan.shows_history.then_some("--history"))
+            .args(self.plan.test.as_ref().map(|_| "--skip-idle"))
             .current_dir(&self.folder)
             .stdout(Stdio::piped());
         if let Some((tolerance, liars)) = self.plan.byzantine {
@@ -153,12 +160,12 @@ impl Runs {
     }
 
     /// Returns the failure for an I/O error on the simulator process.
-    pub(super) fn failed(&self, doing: &str, why: &io::Error) -> Failure {
+    pub(in crate::commands) fn failed(&self, doing: &str, why: &io::Error) -> Failure {
         Failure::file(doing, &self.executable, why)
     }
 
     /// Runs one simulation, which must have an outcome.
-    pub(super) fn run(&self, run: &Run<'_>) -> Result<Outcome, Failure> {
+    pub(in crate::commands) fn run(&self, run: &Run<'_>) -> Result<Outcome, Failure> {
         self.attempt(run)?.map_err(|status| {
             let seed = run.seed;
             Failure::world_with_help(
@@ -169,7 +176,10 @@ impl Runs {
     }
 
     /// Runs one simulation. Returns the simulator's exit status if it ends without an outcome.
-    pub(super) fn attempt(&self, run: &Run<'_>) -> Result<Result<Outcome, u8>, Failure> {
+    pub(in crate::commands) fn attempt(
+        &self,
+        run: &Run<'_>,
+    ) -> Result<Result<Outcome, u8>, Failure> {
         let faults = run
             .faults
             .map_or(self.plan.faults.as_str(), |_| "/dev/stdin");
@@ -183,38 +193,40 @@ impl Runs {
                 .map_err(|why| Failure::file("write", picture, &why))?;
             command.arg("--picture").arg(picture);
         }
-        if run.output == Output::Discarded {
+        if run.output != Output::Shown {
             command.stdin(Stdio::piped()).stderr(Stdio::null());
         }
-        command.arg("--").args(&self.plan.arguments);
-        let mut child = command.spawn().map_err(|why| self.failed("start", &why))?;
+        command.arg("--").args(self.plan.main_arguments());
+        let (stdout, mut child) =
+            spawn(command, run.output).map_err(|why| self.failed("start", &why))?;
         if let Some(mut stdin) = child.stdin.take() {
             // If the simulator has already exited, its status says why.
             let _ = stdin.write_all(run.faults.unwrap_or_default().join("\n").as_bytes());
         }
-        let outcome = child
-            .stdout
-            .take()
-            .map(|stdout| read(BufReader::new(stdout), run.output));
-        let outcome = outcome
-            .transpose()
+        let outcome = read(BufReader::new(stdout), run.output)
             .map_err(|why| self.failed("read the output of", &why))?;
         let status = child.wait().map_err(|why| self.failed("wait for", &why))?;
         let status = status
             .code()
             .and_then(|code| u8::try_from(code).ok())
             .unwrap_or(u8::MAX);
-        Ok(outcome
-            .flatten()
-            .filter(|_| status <= super::FOUND)
-            .ok_or(status))
+        Ok(outcome.filter(|_| status <= super::FOUND).ok_or(status))
     }
+}
+
+/// Starts the simulator, and returns the pipe from its standard output.
+fn spawn(mut command: Command, output: Output) -> io::Result<(io::PipeReader, Child)> {
+    let (reader, writer) = io::pipe()?;
+    if output == Output::Captured {
+        command.stderr(writer.try_clone()?);
+    }
+    Ok((reader, command.stdout(writer).spawn()?))
 }
 
 /// Reads the simulator's output. It includes the program's own, which need not be UTF-8 or end with
 /// a newline.
 fn read(mut from: impl BufRead, output: Output) -> io::Result<Option<Outcome>> {
-    let (mut line, mut outcome) = (Vec::new(), None);
+    let (mut line, mut outcome, mut captured) = (Vec::new(), None, Vec::new());
     while from.read_until(b'\n', &mut line)? > 0 {
         if let Some(at) = line
             .windows(OUTCOME.len())
@@ -229,7 +241,17 @@ fn read(mut from: impl BufRead, output: Output) -> io::Result<Option<Outcome>> {
             let mut out = io::stdout().lock();
             out.write_all(&line).and_then(|()| out.flush())?;
         }
+        if output == Output::Captured && captured.len() < CAPTURED_BYTES_MAX {
+            captured.extend(&line);
+            if captured.len() >= CAPTURED_BYTES_MAX {
+                captured.truncate(CAPTURED_BYTES_MAX);
+                captured.extend(b"\n-- the rest of the output is left out\n");
+            }
+        }
         line.clear();
     }
-    Ok(outcome)
+    Ok(outcome.map(|outcome| Outcome {
+        output: captured,
+        ..outcome
+    }))
 }

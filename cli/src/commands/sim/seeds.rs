@@ -20,7 +20,7 @@ const SEEDS_LISTED_MAX: usize = 10;
 
 /// The results of a range of seeds.
 #[derive(Default)]
-pub(super) struct Summary {
+pub(in crate::commands) struct Summary {
     passed: u64,
     /// The seeds of the runs in which the program stopped and the faults allowed it to, by reason.
     stops: BTreeMap<String, BTreeSet<u64>>,
@@ -41,11 +41,10 @@ struct Distinct {
 /// The failed runs by their signature, each with its seed.
 type Failed = BTreeMap<String, Vec<(u64, Outcome)>>;
 
-pub(super) fn run_all(runs: &Runs, seeds: RangeInclusive<u64>) -> Result<Summary, Failure> {
-    say::note(
-        "simulating",
-        format!("seeds {} to {}", seeds.start(), seeds.end()),
-    );
+pub(in crate::commands) fn run_all(
+    runs: &Runs,
+    seeds: RangeInclusive<u64>,
+) -> Result<Summary, Failure> {
     let (mut summary, mut failed) = (Summary::default(), Failed::new());
     summary.has_liars = runs.plan.byzantine.is_some_and(|(_, liars)| liars > 0);
     summary.run(runs, seeds, Patience::Short, &mut failed)?;
@@ -113,7 +112,7 @@ fn smallest(
 
 /// Does the `work` for each item on all cores, and passes the results to `take` in any order. Stops
 /// at the first error.
-fn in_parallel<I, T>(
+pub(in crate::commands) fn in_parallel<I, T>(
     items: impl Iterator<Item = I> + Send,
     work: impl Fn(I) -> Result<T, Failure> + Sync,
     take: impl FnMut(T) + Send,
@@ -191,8 +190,14 @@ impl Summary {
         Ok(())
     }
 
-    pub(super) fn has_failures(&self) -> bool {
+    pub(in crate::commands) fn has_failures(&self) -> bool {
         !self.failures.is_empty()
+    }
+
+    /// Returns the headline of the failure that needs the fewest faults.
+    pub(in crate::commands) fn first_failure(&self) -> Option<&str> {
+        let found = self.failures.first()?.example.outcome.failure.as_ref();
+        Some(found.map_or("", |it| &it.message))
     }
 
     fn stopped(&self) -> u64 {
@@ -203,7 +208,7 @@ impl Summary {
         self.failures.iter().map(|it| it.seeds.len() as u64).sum()
     }
 
-    pub(super) fn json(&self) -> Value {
+    pub(in crate::commands) fn json(&self) -> Value {
         let failures = self.failures.iter().map(|Distinct { seeds, example }| {
             let found = example.outcome.failure.as_ref();
             json!({

@@ -115,7 +115,7 @@ impl<'a> Stepper<'a> {
             .command(runs.plan.seed, &runs.plan.faults)
             .args(["--step", &command.to_string()])
             .arg("--")
-            .args(&runs.plan.arguments)
+            .args(runs.plan.main_arguments())
             .stdin(Stdio::piped())
             .spawn()
             .map_err(|why| runs.failed("start", &why))?;

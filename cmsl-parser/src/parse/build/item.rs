@@ -6,7 +6,7 @@ use super::{Builder, Pair, Parts};
 use crate::Span;
 use crate::ast::{
     Contract, ContractKind, Declarator, Enum, EnumValue, Extern, Function, Import, Initialiser,
-    Item, ItemKind, Module, Parameter, Type, Typedef, Using, Variables,
+    Item, ItemKind, Module, Name, Parameter, Path, Type, TypeKind, Typedef, Using, Variables,
 };
 use crate::diagnostic::{
     DECLARATION_FORM, Diagnostic, EXTERN_LANGUAGE, RESULT_MISSING, UNEXPECTED,
@@ -51,6 +51,7 @@ impl<'a> Builder<'a> {
             Rule::enum_item => self.enum_item(pair),
             Rule::typedef => self.typedef(pair),
             Rule::function => ItemKind::Function(Box::new(self.free_function(pair))),
+            Rule::test => ItemKind::Function(Box::new(self.test(pair))),
             Rule::variables => ItemKind::Variables(self.variables(pair)),
             Rule::extern_block => self.extern_block(pair),
             _ => {
@@ -82,6 +83,37 @@ impl<'a> Builder<'a> {
             path: self.string(path),
             path_span: self.span(path),
         })
+    }
+
+    fn test(&mut self, pair: Pair<'a>) -> Function {
+        let mut parts = pair.parts();
+        let (title, body) = (parts.required(), parts.required());
+        let (text, span) = (self.string(title), self.span(title));
+        if text.trim().is_empty() || text.contains(char::is_control) {
+            let message = "the name of a test must be one line of text";
+            self.error(DECLARATION_FORM, span, message, "say what the test checks");
+        }
+        let whole = self.span(pair);
+        let word = Span::new(whole.file, whole.start, whole.start + "test".len() as u32);
+        Function {
+            is_test: true,
+            atomic: None,
+            result: Some(Type {
+                kind: TypeKind::Void,
+                span: word,
+            }),
+            name: Path {
+                qualifiers: Vec::new(),
+                name: Name { text, span },
+                span,
+            },
+            parameters: Vec::new(),
+            constant: None,
+            contracts: Vec::new(),
+            initialisers: Vec::new(),
+            body: Some(self.block(body)),
+            head: word.to(span),
+        }
     }
 
     fn module(&mut self, pair: Pair<'a>) -> ItemKind {
@@ -290,6 +322,7 @@ impl<'a> Builder<'a> {
             parameters.push(self.parameter(parameter));
         }
         let mut function = Function {
+            is_test: false,
             atomic,
             result,
             name,

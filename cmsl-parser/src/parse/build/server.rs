@@ -8,7 +8,7 @@ use crate::ast::{
 use crate::diagnostic::{Diagnostic, PROPERTY_FORM, UNKNOWN_PROPERTY, nearest};
 use crate::parse::grammar::Rule;
 
-const PROPERTIES: [&str; 12] = [
+const PROPERTIES: [&str; 13] = [
     "replicas",
     "tolerance",
     "tolerate",
@@ -21,6 +21,7 @@ const PROPERTIES: [&str; 12] = [
     "name",
     "durable",
     "partitions",
+    "find_or_create",
 ];
 
 const MODELS: [&str; 3] = ["correct", "crash", "byzantine"];
@@ -193,6 +194,7 @@ impl<'a> Builder<'a> {
                     "partitions" => ("partitions (n)", value.map(PropertyKind::Partitions)),
                     "priority" => ("priority (p)", value.map(PropertyKind::Priority)),
                     "name" => ("name (\"…\")", value.map(PropertyKind::Name)),
+                    "find_or_create" => ("find_or_create (\"…\")", value.map(PropertyKind::Name)),
                     _ => ("tolerance (t)", value.map(PropertyKind::Tolerance)),
                 }
             }

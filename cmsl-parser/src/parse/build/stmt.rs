@@ -53,7 +53,11 @@ impl<'a> Builder<'a> {
             }
             Rule::return_statement => StmtKind::Return(self.operand_of(pair)),
             Rule::throw_statement => StmtKind::Throw(self.operand_of(pair)),
-            Rule::assert_statement => StmtKind::Assert(self.required_of(pair, span)),
+            Rule::assert_statement => {
+                let mut parts = pair.parts();
+                let condition = self.next_expr(&mut parts);
+                StmtKind::Assert(condition, parts.map(|it| self.expr(it)).collect())
+            }
             Rule::delete_statement => StmtKind::Delete(self.required_of(pair, span)),
             _ => {
                 let span = self.skipped(pair);

@@ -218,10 +218,6 @@ fn of_statement(region: &Region<'_>, place: &ErrorSite<'_>) -> Advice {
             "a `case` label takes a single value",
             "write one label per value: `case 1: case 2: …`",
         ),
-        "," if place.first == "assert" => (
-            "`assert` takes only a condition",
-            "write `assert (condition);`; the failure message shows the condition and its location",
-        ),
         "<" | ">" | "<=" | ">=" | "!=" | "==" | "++" | "--"
             if place.first == "for" && !piece.contains(';') && piece.contains(',') =>
         {

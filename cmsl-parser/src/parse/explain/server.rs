@@ -15,7 +15,8 @@ use crate::parse::span;
 use crate::words::is_keyword;
 
 /// The properties that take a value in parentheses.
-const WITH_VALUE: [&str; 7] = [
+const WITH_VALUE: [&str; 8] = [
+    "find_or_create",
     "partitions",
     "replicas",
     "tolerance",

@@ -168,6 +168,8 @@ pub struct Failure {
     pub message: String,
     /// The position in the source, or an empty string.
     pub position: String,
+    /// The lines that follow the position in a report: values, and the chain of calls.
+    pub details: Vec<String>,
     /// For a failed check, the operands of its condition: each one's text and value.
     pub operands: Vec<(&'static str, String)>,
 }

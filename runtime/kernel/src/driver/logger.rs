@@ -1,10 +1,16 @@
 //! The destination of a host's diagnostic log: standard error, or the `tracing` subscriber of the
 //! application that embeds the host. Neither can block the host or make it panic.
 
-use crate::monitoring::log::{Level, LogStyle};
+use crate::directory::Entry;
+use crate::monitoring::log::{Level, LogStyle, MethodLine};
 use cmsl_base::clock::Time;
+use cmsl_base::identity::RequestId;
+use cmsl_base::wall::system_time;
+use cmsl_object::log::{self, Line};
 use cmsl_object::output::{self, STDERR, STDOUT};
+use std::cell::RefCell;
 use std::fmt::Display;
+use std::sync::Arc;
 
 /// Writes the log of one host.
 #[derive(Clone)]
@@ -17,6 +23,34 @@ pub(super) struct Logger {
 impl Logger {
     /// Writes a line, after a report of any output that had to be dropped.
     pub(super) fn line(&self, now: Time, level: Level, line: impl Display) {
+        self.report_dropped(now);
+        self.write(now, level, line);
+    }
+
+    /// Runs a job, and writes the lines that its method logs.
+    pub(super) fn during<T>(
+        self: &Arc<Self>,
+        call: (Arc<Entry>, RequestId),
+        run: impl FnOnce() -> T,
+    ) -> T {
+        let before = RUNNING.replace(Some((Arc::clone(self), call.0, call.1)));
+        let result = log::with_destination(write_for_running_job, run);
+        RUNNING.set(before);
+        result
+    }
+
+    fn method_line(&self, now: Time, logged: &MethodLine<'_>) {
+        self.report_dropped(now);
+        #[cfg(feature = "tracing")]
+        if self.is_embedded && subscriber::is_set() {
+            return subscriber::push_of_method(&self.host, logged);
+        }
+        if let Some(line) = self.style.method_line(now, &self.host, logged) {
+            output::log_line(line);
+        }
+    }
+
+    fn report_dropped(&self, now: Time) {
         let dropped = [
             (STDERR.take_unreported(), "lines of this log"),
             #[cfg(feature = "tracing")]
@@ -30,16 +64,11 @@ impl Logger {
                 self.write(now, Level::Warning, report);
             }
         }
-        self.write(now, level, line);
     }
 
     fn write(&self, now: Time, level: Level, line: impl Display) {
         #[cfg(feature = "tracing")]
         if self.is_embedded && subscriber::is_set() {
-            let level = match level {
-                Level::Info => tracing::Level::INFO,
-                Level::Warning => tracing::Level::WARN,
-            };
             return subscriber::push(level, &self.host, line.to_string());
         }
         if let Some(line) = self.style.line(now, &self.host, level, line) {
@@ -51,7 +80,7 @@ impl Logger {
     pub(super) fn failure(&self, now: Time, why: &str) {
         #[cfg(feature = "tracing")]
         if self.is_embedded && subscriber::is_set() {
-            return subscriber::push(tracing::Level::ERROR, &self.host, why.to_owned());
+            return subscriber::push(Level::Error, &self.host, why.to_owned());
         }
         let line = self.style.line(now, &self.host, Level::Warning, why);
         match line {
@@ -60,6 +89,27 @@ impl Logger {
             None => {}
         }
     }
+}
+
+thread_local! {
+    /// The host's logger, the server and the call of the job that this thread is running.
+    static RUNNING: RefCell<Option<(Arc<Logger>, Arc<Entry>, RequestId)>> = const { RefCell::new(None) };
+}
+
+fn write_for_running_job(line: &Line<'_>) {
+    RUNNING.with_borrow(|running| {
+        if let Some((logger, server, request)) = running {
+            let request = *request;
+            logger.method_line(
+                system_time(),
+                &MethodLine {
+                    server,
+                    request,
+                    line,
+                },
+            );
+        }
+    });
 }
 
 /// Number of log lines that this process has dropped.
@@ -81,17 +131,52 @@ pub(super) fn flush() {
 
 #[cfg(feature = "tracing")]
 mod subscriber {
+    use crate::monitoring::log::{Level, MethodLine};
     use cmsl_object::output::Outlet;
-    use tracing::Level;
     use tracing::subscriber::NoSubscriber;
 
-    /// Lines for the subscriber, each with its level and host.
-    pub(super) static EVENTS: Outlet<(Level, String, String)> =
-        Outlet::new(|(level, host, line)| match level {
-            Level::ERROR => tracing::error!(target: "cmsl", host, "{line}"),
-            Level::WARN => tracing::warn!(target: "cmsl", host, "{line}"),
-            _ => tracing::info!(target: "cmsl", host, "{line}"),
-        });
+    pub(super) struct Event {
+        level: Level,
+        host: String,
+        line: String,
+        method: Option<MethodFields>,
+    }
+
+    struct MethodFields {
+        server: u64,
+        class: String,
+        name: Option<String>,
+        key: Option<String>,
+        call: String,
+    }
+
+    /// The macros of `tracing` need a constant level.
+    macro_rules! emit {
+        ($level:expr, $($rest:tt)*) => {
+            match $level {
+                Level::Error => tracing::error!($($rest)*),
+                Level::Warning => tracing::warn!($($rest)*),
+                Level::Info => tracing::info!($($rest)*),
+            }
+        };
+    }
+
+    /// Lines for the subscriber.
+    pub(super) static EVENTS: Outlet<Event> = Outlet::new(|event| {
+        let Event { host, line, .. } = &event;
+        match &event.method {
+            None => emit!(event.level, target: "cmsl", host, "{line}"),
+            Some(MethodFields {
+                server,
+                class,
+                name,
+                key,
+                call,
+            }) => {
+                emit!(event.level, target: "cmsl::method", host, server, class, name, key, call, "{line}");
+            }
+        }
+    });
 
     /// Whether there is a global subscriber. A scoped one does not apply to a host's threads.
     pub(super) fn is_set() -> bool {
@@ -99,7 +184,33 @@ mod subscriber {
     }
 
     pub(super) fn push(level: Level, host: &str, line: String) {
-        let bytes = host.len() + line.len();
-        EVENTS.push((level, host.to_owned(), line), bytes);
+        queue(level, host, line, None);
+    }
+
+    pub(super) fn push_of_method(host: &str, logged: &MethodLine<'_>) {
+        let MethodLine { server, line, .. } = logged;
+        let fields = MethodFields {
+            server: server.id.0,
+            class: server.class.clone(),
+            name: server.name.clone(),
+            key: line.key.map(str::to_owned),
+            call: logged.request.to_string(),
+        };
+        queue(line.level, host, line.message.to_owned(), Some(fields));
+    }
+
+    fn queue(level: Level, host: &str, line: String, method: Option<MethodFields>) {
+        let key = method.as_ref().and_then(|it| it.key.as_ref());
+        let bytes = size_of::<Event>() + host.len() + line.len() + key.map_or(0, String::len);
+        let host = host.to_owned();
+        EVENTS.push(
+            Event {
+                level,
+                host,
+                line,
+                method,
+            },
+            bytes,
+        );
     }
 }

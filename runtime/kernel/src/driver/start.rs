@@ -402,7 +402,7 @@ fn driver(
         gateway_metrics: OnceLock::new(),
         me: options.me,
         access,
-        logger: logger(options, &ending),
+        logger: Arc::new(logger(options, &ending)),
         initial_hosts: options.initial_hosts.clone(),
         main: Mutex::default(),
         ending,

@@ -73,6 +73,8 @@ impl Offline {
         }
         let job = Job {
             server: entry.id,
+            entry: Arc::new(entry.clone()),
+            request: stored.id,
             incarnation: Incarnation::default(),
             priority: entry.priority,
             ticket,
@@ -151,6 +153,7 @@ fn environment(entry: &Entry, class: Option<&ServerClass>, stored: &StoredCall) 
         server: entry.id,
         logged_version: Some(stamped.version),
         format_version: format_version(entry, stamped.version),
+        has_current_results: entry.protocol.has_current_results(),
         code: class.map_or(0, |it| it.code),
         is_replicated: entry.hosts.len() > 1,
         holder: holder_of(stored.id.session).filter(|_| entry.is_voted()),

@@ -1,7 +1,12 @@
 //! Formats the lines of a host's diagnostic log.
 
+pub use cmsl_object::log::Level;
+
+use crate::directory::Entry;
 use cmsl_base::clock::Time;
+use cmsl_base::identity::RequestId;
 use cmsl_base::json::{Json, Layout};
+use cmsl_object::log::{Line, on_one_line};
 use std::fmt::{self, Display};
 
 /// The format of the log, chosen with `--log`.
@@ -16,13 +21,25 @@ pub enum LogStyle {
     Warnings,
 }
 
-/// The severity of a log line.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Level {
-    /// An event of normal operation.
-    Info,
-    /// An event that an operator should look into.
-    Warning,
+/// A line that a method has logged, with its call.
+pub struct MethodLine<'a> {
+    pub server: &'a Entry,
+    pub request: RequestId,
+    pub line: &'a Line<'a>,
+}
+
+impl Display for MethodLine<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { server, line, .. } = self;
+        write!(f, "{}: {} ({}", line.level.name(), server.id, server.class)?;
+        if let Some(name) = &server.name {
+            write!(f, " {name:?}")?;
+        }
+        if let Some(key) = line.key {
+            write!(f, ", key {key:?}")?;
+        }
+        write!(f, "), call {}: {}", self.request, on_one_line(line.message))
+    }
 }
 
 impl LogStyle {
@@ -42,23 +59,46 @@ impl LogStyle {
     pub fn line(self, now: Time, host: &str, level: Level, what: impl Display) -> Option<String> {
         match (self, level) {
             (Self::Text, _) => Some(format!("{} kernel {host}: {what}", Rfc3339(now))),
-            (Self::Warnings, Level::Warning) => Some(format!("kernel {host}: {what}")),
-            (Self::Warnings, Level::Info) => None,
-            (Self::Json, _) => {
-                let level = match level {
-                    Level::Info => "info",
-                    Level::Warning => "warning",
-                };
-                let line = Json::object([
-                    ("time", Rfc3339(now).to_string().into()),
-                    ("level", level.into()),
-                    ("host", host.into()),
-                    ("message", what.to_string().into()),
-                ]);
-                Some(line.render(Layout::Compact))
+            (Self::Warnings, Level::Warning | Level::Error) => {
+                Some(format!("kernel {host}: {what}"))
             }
+            (Self::Warnings, Level::Info) => None,
+            (Self::Json, _) => Some(json(now, host, level, &what.to_string(), Vec::new())),
         }
     }
+
+    /// Like [`LogStyle::line`], for a line of a method.
+    #[must_use]
+    pub fn method_line(self, now: Time, host: &str, logged: &MethodLine<'_>) -> Option<String> {
+        let MethodLine { server, line, .. } = logged;
+        if self != Self::Json {
+            return self.line(now, host, line.level, logged);
+        }
+        let mut fields = vec![
+            ("server", server.id.0.into()),
+            ("class", server.class.as_str().into()),
+        ];
+        fields.extend(server.name.as_deref().map(|name| ("name", name.into())));
+        fields.extend(line.key.map(|key| ("key", key.into())));
+        fields.push(("call", logged.request.to_string().into()));
+        Some(json(now, host, line.level, line.message, fields))
+    }
+}
+
+fn json(
+    now: Time,
+    host: &str,
+    level: Level,
+    message: &str,
+    more: Vec<(&'static str, Json)>,
+) -> String {
+    let fields = [
+        ("time", Rfc3339(now).to_string().into()),
+        ("level", level.name().into()),
+        ("host", host.into()),
+        ("message", message.into()),
+    ];
+    Json::object(fields.into_iter().chain(more).collect::<Vec<_>>()).render(Layout::Compact)
 }
 
 /// Displays a time in RFC 3339 format, in UTC.

@@ -121,17 +121,37 @@ impl Replica {
     /// Follows the committed agenda and replies of a service that is not in use.
     pub(super) fn note_service(&mut self, service: &dyn Service, cx: &mut HostContext<'_>) {
         self.attendant.uncommitted.clear();
-        // A Byzantine server must learn the cluster version before its first call waits.
+        // A Byzantine server must learn the cluster version before its first call waits. An older one
+        // also needs it for the corrected results.
         let needs_one = self.entry.is_voted()
             && self.state.committed > 0
             && self.attendant.agenda.is_none()
-            && service.has_waiting_methods();
+            && (service.has_waiting_methods() || self.has_old_results(service));
         self.note_agenda(
             service.agenda().or_else(|| needs_one.then(Arc::default)),
             cx,
         );
         self.note_replies(service.reply_usage(), cx);
         self.attendant.keys = service.key_count();
+    }
+
+    /// Returns the time of the first timer and whether calls are waiting, unless the replica is busy.
+    pub(crate) fn idle_until(&self) -> Option<(Time, bool)> {
+        let has_terms = self.class.is_turns || self.entry.protocol.is_run_by_callers();
+        let has_work = self.state.service.is_none() || !self.state.work.is_empty();
+        let agenda = self.attendant.agenda.as_ref();
+        let has_blocks = agenda.is_some_and(|it| it.undecided().next().is_some());
+        let due = agenda.and_then(|it| it.due());
+        let due = due.map_or(Time::NEVER, |(due, _)| Time::from_nanos(due));
+        (!has_terms && !has_work && !has_blocks).then_some((due, self.attendant.counts().0 > 0))
+    }
+
+    /// Whether the replicas of this Byzantine server execute a program's methods, and began to do so
+    /// before cluster version 4.
+    fn has_old_results(&self, service: &dyn Service) -> bool {
+        let protocol = &self.entry.protocol;
+        let is_predefined = !service.runs_program() || self.class.is_turns;
+        !protocol.has_current_results() && !protocol.is_run_by_callers() && !is_predefined
     }
 
     /// Follows the commits that are queued behind a running method. That method may be waiting for a

@@ -180,6 +180,8 @@ impl Replica {
         }
         Job {
             server: self.entry.id,
+            entry: Arc::clone(&self.entry),
+            request: id,
             incarnation: self.incarnation.clone(),
             priority: self.entry.priority,
             ticket,
@@ -197,6 +199,7 @@ impl Replica {
                     &self.entry,
                     stamped.map_or(cx.cluster_version, |it| it.version),
                 ),
+                has_current_results: self.entry.protocol.has_current_results(),
                 code: self.class.code,
                 activity: Some(self.watched.activity.clone()),
                 takes_blocks: self.entry.takes_blocks(),

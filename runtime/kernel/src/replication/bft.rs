@@ -10,7 +10,7 @@ use std::time::Duration;
 use super::{ClusterView, Disks, Policy, Properties, ProtocolRecord, ShortDisk, Start};
 use crate::directory::{Catalogue, Entry};
 use crate::fatal::Fatal;
-use cmsl_base::identity::{Configuration, HostId, Replication};
+use cmsl_base::identity::{Configuration, HostId, RESULTS_VERSION, Replication};
 use cmsl_base::wire::{Part, WireError, Writer};
 use cmsl_client::call::directory::{DirectoryCall, DirectoryReply, ServerSpec};
 use cmsl_object::ServerClass;
@@ -49,7 +49,13 @@ pub struct Record {
     pub(super) has_terms: bool,
     /// Whether the server was declared with a weaker model.
     is_promoted: bool,
+    /// Whether the server was created under [`RESULTS_VERSION`]. Its log does not record the cluster
+    /// version, so an older server learns that from a tick.
+    has_current_results: bool,
 }
+
+/// Set in the encoded epoch for `has_current_results`.
+const CURRENT_RESULTS: u64 = 1 << 63;
 
 /// Returns the refusal of an ordinary cluster to create a Byzantine server.
 pub(super) fn needs_byzantine_cluster(spec: &ServerSpec) -> DirectoryReply {
@@ -102,7 +108,7 @@ impl Policy for Record {
     }
 
     fn write(&self, to: &mut Writer) {
-        to.varint(self.epoch);
+        to.varint(self.epoch | (u64::from(self.has_current_results) * CURRENT_RESULTS));
     }
 
     fn start(&self, start: Start, out: &mut Vec<Output>) -> Result<Box<dyn Protocol>, Fatal> {
@@ -200,7 +206,30 @@ impl ProtocolRecord {
             epoch,
             has_terms,
             is_promoted: false,
+            has_current_results: false,
         })
+    }
+
+    /// Decodes the number that the record of a Byzantine server is written as.
+    pub(super) fn read_byzantine(protocol: Replication, number: u64) -> Self {
+        let record = Self::byzantine(protocol, number & !CURRENT_RESULTS);
+        match number & CURRENT_RESULTS {
+            0 => record,
+            _ => record.created_under(RESULTS_VERSION),
+        }
+    }
+
+    /// Notes the cluster version under which a Byzantine server is created.
+    pub(crate) fn created_under(mut self, version: u16) -> Self {
+        if let Self::Bft(record) = &mut self {
+            record.has_current_results = version >= RESULTS_VERSION;
+        }
+        self
+    }
+
+    /// Whether this is a Byzantine server that has never computed the results of release 0.3.0.
+    pub(crate) fn has_current_results(&self) -> bool {
+        matches!(self, Self::Bft(record) if record.has_current_results)
     }
 
     /// Marks the record of a Byzantine server as that of one which was declared with a weaker model.

@@ -364,10 +364,9 @@ fn next_reply<T: Value>(
     }
     let limit =
         timeout.map(|seconds| Duration::try_from_secs_f64(seconds).unwrap_or(Duration::ZERO));
-    let ready = raise_call_error(
-        cx.connector()?
-            .with(|client| client.wait_any(&tickets, limit)),
-    )?;
+    let connector = cx.connector()?;
+    let wait = || connector.with(|client| client.wait_any(&tickets, limit));
+    let ready = raise_call_error(world::waiting_at_most(limit, wait))?;
     let ready = match ready {
         None => withdraw(&tickets, &waiting, cx)?,
         ready => ready,

@@ -41,6 +41,8 @@ pub struct ServerOptions {
     pub reads: Reads,
     /// `name ("…")`
     pub name: Option<Text>,
+    /// Whether the name was given as `find_or_create ("…")`.
+    pub finds_first: bool,
     /// `durable`. `None` means off under the model `correct`, and on otherwise.
     pub durable: Option<bool>,
 }
@@ -59,6 +61,7 @@ impl Default for ServerOptions {
             protocol: Replication::default(),
             reads: Reads::default(),
             name: None,
+            finds_first: false,
             durable: None,
         }
     }
@@ -76,23 +79,41 @@ pub fn start_server<T: Class, A: Arguments>(
     options: ServerOptions,
     cx: &mut Context,
 ) -> Outcome<Ref<T>> {
+    let Some(name) = options.name.clone().filter(|_| options.finds_first) else {
+        return create(constructor, &arguments, options, Client::create_passing, cx);
+    };
+    let keys = options.partitions.map_or(Keys::Without, |_| Keys::With);
+    if let Some(server) = running_server(&name, keys, cx)? {
+        return Ok(server);
+    }
+    match create(constructor, &arguments, options, Client::create_shared, cx) {
+        // Another caller may have created the server since the lookup.
+        Err(raised) if raised.is_of(Predefined::ResourceExhausted) => {
+            running_server(&name, keys, cx)?.ok_or(raised)
+        }
+        outcome => outcome,
+    }
+}
+
+#[track_caller]
+fn create<T: Class>(
+    constructor: u64,
+    arguments: &impl Arguments,
+    options: ServerOptions,
+    create: Create,
+    cx: &mut Context,
+) -> Outcome<Ref<T>> {
     let class = Some(&T::INFO);
-    let (mut encoded, passed) = encode_call(class, constructor, None, &arguments, cx)?;
+    let (mut encoded, passed) = encode_call(class, constructor, None, arguments, cx)?;
     let call = observe::send(
         Target::Creation,
         class,
         constructor,
-        &arguments,
+        arguments,
         &mut encoded,
         cx,
     );
-    let created = start_encoded(
-        constructor,
-        (&encoded, &passed),
-        options,
-        Client::create_passing,
-        cx,
-    );
+    let created = start_encoded(constructor, (&encoded, &passed), options, create, cx);
     observe::created(call, created.as_ref().err(), cx);
     created
 }

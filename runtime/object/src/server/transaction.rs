@@ -3,7 +3,7 @@
 use super::{Caller, Replica};
 use crate::agenda::Pending;
 use crate::agenda::targets::Resolved;
-use crate::call::{Answer, Call, encode_raised, misread};
+use crate::call::{Answer, Call, encode_raised, encode_with_details, misread};
 use crate::exception::{Cause, Outcome, Position, Predefined, Raised};
 use crate::graph::MESSAGE_BYTES_MAX;
 use crate::heap::{NoDelta, Retention, Writes};
@@ -36,7 +36,11 @@ impl Replica {
         let writes = names.map_or(Writes::Logged, |_| self.writes);
         cx.heap_mut().retention = retention(environment);
         cx.heap_mut().start(names.map(|_| &*self.rules), writes);
+        let has_current_results = environment.has_current_results || self.is_current();
         let outcome = limits::within(environment.limits, || {
+            if !has_current_results {
+                limits::keep_old_results();
+            }
             if names.is_none() {
                 limits::count_as_legacy();
             }
@@ -75,7 +79,10 @@ impl Replica {
                 let raised = named(self.class.name, raised, call, environment);
                 let raised = convert_escaping(self.as_own(raised), self.dispatch.context());
                 observe::raised(&raised, self.dispatch.context());
-                let reply = encode_raised(&raised, self.dispatch.context());
+                let reply = match has_current_results {
+                    true => encode_with_details(&raised, self.dispatch.context()),
+                    false => encode_raised(&raised, self.dispatch.context()),
+                };
                 self.heap_mut().abandon();
                 let verdict = match raised.cause() {
                     Cause::Predefined(Predefined::PreconditionFailed, _) => {
@@ -108,7 +115,7 @@ impl Replica {
             {
                 let position =
                     Position::Source(format!("a call of `{}` to another server", self.class.name));
-                Raised::at(Cause::Predefined(*kind, message.clone()), position)
+                raised.with_position(position)
             }
             Cause::Predefined(..) | Cause::Object(_) | Cause::Stopped => raised,
         }

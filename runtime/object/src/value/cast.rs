@@ -47,6 +47,19 @@ pub trait Castable: Copy {
     fn widened(self) -> Wide;
     /// Converts from the intermediate value, or returns `None` if this type cannot represent it.
     fn narrowed(wide: Wide) -> Option<Self>;
+
+    /// Converts from a `float`, whose shortest digits the intermediate value does not preserve.
+    #[doc(hidden)]
+    #[inline]
+    fn from_float(value: f32) -> Option<Self> {
+        Self::narrowed(value.widened())
+    }
+
+    #[doc(hidden)]
+    #[inline]
+    fn converted<T: Castable>(self) -> Option<T> {
+        T::narrowed(self.widened())
+    }
 }
 
 macro_rules! integers {
@@ -105,6 +118,10 @@ impl Castable for f32 {
             Wide::Decimal(value) => value.to_string().parse().ok()?,
         })
     }
+    #[inline]
+    fn converted<T: Castable>(self) -> Option<T> {
+        T::from_float(self)
+    }
 }
 
 impl<T: Enumeration> Castable for T {
@@ -129,10 +146,9 @@ impl<T: Enumeration> Castable for T {
 #[inline]
 #[track_caller]
 pub fn cast<T: Castable>(value: impl Castable) -> Outcome<T> {
-    let wide = value.widened();
-    match T::narrowed(wide) {
+    match value.converted() {
         Some(value) => Ok(value),
-        None => Err(does_not_fit(wide)),
+        None => Err(does_not_fit(value.widened())),
     }
 }
 

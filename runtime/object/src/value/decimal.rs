@@ -2,7 +2,7 @@
 
 use super::Value;
 use super::cast::{Castable, Wide};
-use crate::{Damaged, Decoder, Encoder, Outcome, Raised};
+use crate::{Damaged, Decoder, Encoder, Outcome, Raised, limits};
 use cmsl_base::wire::{Reader, Writer};
 use rust_decimal::{Decimal as Number, RoundingStrategy};
 use serde_core::{Deserialize, Deserializer, Serialize, Serializer, de};
@@ -29,13 +29,13 @@ const TEXT_BYTES_MAX: usize = 32;
 pub struct Decimal(Number);
 
 macro_rules! operators {
-    ($($name:ident $checked:ident $sign:literal $scale:expr;)*) => {$(
+    ($($visibility:vis $name:ident $checked:ident $sign:literal $scale:expr;)*) => {$(
         #[doc = concat!("Returns `self ", $sign, " other`, rounded if it has more than 28 digits.")]
         ///
         /// # Errors
         /// `arithmetic_error` on overflow or division by zero.
         #[track_caller]
-        pub fn $name(self, other: Decimal) -> Outcome<Decimal> {
+        $visibility fn $name(self, other: Decimal) -> Outcome<Decimal> {
             match self.0.$checked(other.0) {
                 Some(result) => Ok(scaled(result, $scale(self.0.scale(), other.0.scale()))),
                 None if other.0.is_zero() => Err(Raised::arithmetic(format!("{self} {} 0: division by zero", $sign))),
@@ -59,11 +59,34 @@ impl Decimal {
     }
 
     operators! {
-        plus checked_add "+" u32::max;
-        minus checked_sub "-" u32::max;
-        times checked_mul "*" u32::saturating_add;
-        divided checked_div "/" u32::saturating_sub;
-        remainder checked_rem "%" u32::max;
+        pub plus checked_add "+" u32::max;
+        pub minus checked_sub "-" u32::max;
+        pub times checked_mul "*" u32::saturating_add;
+        pub divided checked_div "/" u32::saturating_sub;
+        // Wrong if the dividend needs more than 96 bits at the scale of the divisor.
+        library_remainder checked_rem "%" u32::max;
+    }
+
+    /// Returns `self % other`, which is exact and has the sign of `self`.
+    ///
+    /// # Errors
+    /// `arithmetic_error` on division by zero.
+    #[track_caller]
+    pub fn remainder(self, other: Decimal) -> Outcome<Decimal> {
+        if other.0.is_zero() || limits::has_old_results() {
+            return self.library_remainder(other);
+        }
+        let (dividend, divisor) = (self.0.mantissa(), other.0.mantissa());
+        let (own_scale, other_scale) = (self.0.scale(), other.0.scale());
+        let digits = match own_scale.checked_sub(other_scale) {
+            // A divisor that overflows is greater than any dividend.
+            Some(zeros) => (divisor.checked_mul(10_i128.pow(zeros)))
+                .map_or(dividend, |divisor| dividend % divisor),
+            None => {
+                (own_scale..other_scale).fold(dividend % divisor, |rest, _| rest * 10 % divisor)
+            }
+        };
+        Ok(Decimal::of(digits, own_scale.max(other_scale)))
     }
 
     /// Returns `-self`.
@@ -178,6 +201,13 @@ impl Castable for Decimal {
             Wide::Decimal(value) => return Some(value),
         };
         number.ok().map(Decimal::from)
+    }
+
+    fn from_float(value: f32) -> Option<Decimal> {
+        if limits::has_old_results() {
+            return Decimal::narrowed(value.widened());
+        }
+        Number::from_str(&value.to_string()).ok().map(Decimal::from)
     }
 }
 
@@ -297,3 +327,6 @@ impl Value for Decimal {
         self == other && self.0.scale() == other.0.scale()
     }
 }
+
+#[cfg(test)]
+mod tests;

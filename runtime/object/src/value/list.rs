@@ -13,6 +13,7 @@ mod queue;
 mod rope;
 mod search;
 mod shifts;
+mod sum;
 mod view;
 
 pub use edits::ListEdit;

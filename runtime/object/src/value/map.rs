@@ -111,7 +111,7 @@ impl<K: Key, V: Value> Map<K, V> {
     pub fn at_ref(&self, key: &K) -> Outcome<&V> {
         match self.value(key) {
             Some(value) => Ok(value),
-            None => Err(missing_key()),
+            None => Err(Raised::missing_key(key)),
         }
     }
 
@@ -122,7 +122,7 @@ impl<K: Key, V: Value> Map<K, V> {
     #[track_caller]
     pub fn at_mut(&mut self, key: &K) -> Outcome<&mut V> {
         let Some(value) = self.entries.value_mut(key) else {
-            return Err(missing_key());
+            return Err(Raised::missing_key(key));
         };
         limits::make_or_check(Self::ENTRY_BYTES);
         Ok(value)
@@ -208,12 +208,6 @@ impl<K: Key, V: Value> Map<K, V> {
 pub(super) fn write_key(tag: u8, key: &impl Key, out: &mut Encoder) {
     out.out().u8(tag);
     key.write(out);
-}
-
-#[cold]
-#[track_caller]
-fn missing_key() -> Raised {
-    Raised::no_such_element("a key that is not in the map")
 }
 
 impl<K: Key, V: Value> Default for Map<K, V> {

@@ -89,6 +89,49 @@ impl<T: Key> Set<T> {
         self.items.clear();
     }
 
+    /// Adds the elements of another set.
+    pub fn insert_all(&mut self, more: &Set<T>) {
+        more.iter().for_each(|item| self.insert(item.clone()));
+    }
+
+    /// Removes the elements of another set.
+    pub fn remove_all(&mut self, others: &Set<T>) {
+        others.iter().for_each(|item| self.remove(item));
+    }
+
+    /// Returns the elements that are in either set.
+    #[must_use]
+    pub fn union(&self, other: &Set<T>) -> Set<T> {
+        let mut union = self.clone();
+        union.insert_all(other);
+        union
+    }
+
+    /// Returns the elements of this set that are also in the other.
+    #[must_use]
+    pub fn intersection(&self, other: &Set<T>) -> Set<T> {
+        if other.length() < self.length() && !T::PLACED {
+            // Equal elements can differ, as 2.5 and 2.50 do.
+            let own = |item| Some(self.items.entries.entry(item)?.0.clone());
+            return other.iter().filter_map(own).collect();
+        }
+        let common = self.iter().filter(|item| other.contains(item));
+        common.cloned().collect()
+    }
+
+    /// Returns the elements of this set that are not in the other.
+    #[must_use]
+    pub fn difference(&self, other: &Set<T>) -> Set<T> {
+        let own = self.iter().filter(|item| !other.contains(item));
+        own.cloned().collect()
+    }
+
+    /// Whether the other set contains every element of this one.
+    #[must_use]
+    pub fn is_subset_of(&self, other: &Set<T>) -> bool {
+        self.iter().all(|item| other.contains(item))
+    }
+
     /// Returns the elements in order.
     #[must_use]
     pub fn elements(&self) -> List<T> {

@@ -1,6 +1,8 @@
 //! Dates and times. A `date` counts days, and the other types count nanoseconds. Timestamps are in
 //! UTC.
 
+mod parse;
+
 use super::Value;
 use crate::{Damaged, Decoder, Encoder, Outcome, Raised};
 use std::fmt;

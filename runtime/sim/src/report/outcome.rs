@@ -175,8 +175,7 @@ impl Outcome {
         if let Some(failure) = problem.failure() {
             lines
                 .extend((!failure.position.is_empty()).then(|| format!("at {}", failure.position)));
-            let operands = failure.operands.iter();
-            lines.extend(operands.map(|(text, value)| format!("where {text} is {value}")));
+            lines.extend(failure.details.iter().cloned());
         }
         match problem {
             Problem::Check(finished, _) => {

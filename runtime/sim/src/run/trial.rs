@@ -6,6 +6,7 @@ use super::super::{BEGIN, Options, Simulation, Steps};
 use super::SETTLING;
 use super::injection::Injection;
 use super::schedule::{Baseline, Schedule};
+use super::skip::Skips;
 use super::verdict::Problem;
 use cmsl_base::clock::Time;
 use cmsl_object::Program;
@@ -30,6 +31,7 @@ pub struct Trial {
     patience: Option<Duration>,
     /// Number of the simulation's injected faults that the story has.
     told: usize,
+    skips: Option<Skips>,
 }
 
 impl Options {
@@ -40,6 +42,7 @@ impl Options {
             schedule: None,
             patience: None,
             told: 0,
+            skips: None,
         }
     }
 }
@@ -73,6 +76,11 @@ impl Trial {
     /// Ends the run early if `main` takes much longer than the time that it `lasted` without faults.
     pub fn suspect_hangs(&mut self, lasted: Duration) {
         self.patience = Some(lasted.saturating_mul(SLOWDOWN).saturating_add(PATIENCE));
+    }
+
+    /// Skips the time in which `main` only waits. It does not count towards the time limit.
+    pub fn skip_idle_time(&mut self) {
+        self.skips = Some(Skips::new());
     }
 
     /// Runs the program. `tell` receives a line for each fault, and `steps` attaches the step
@@ -157,6 +165,10 @@ impl Trial {
                     return Ok(());
                 }
                 continue;
+            }
+            if let Some(skips) = &mut self.skips {
+                let faulty = Some(faulty_until).filter(|at| *at > BEGIN);
+                skips.consider(simulation, progress.1, faulty);
             }
             let patience = self
                 .patience

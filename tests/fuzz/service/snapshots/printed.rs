@@ -921,6 +921,7 @@ mod positions {
 
     pub const POSITIONS: &[cmsl_runtime::object::Positions] = &[
         cmsl_runtime::object::Positions {
+            functions: &[],
             origin: file!(),
             file: None,
             lines: &[

@@ -68,7 +68,8 @@ impl Directory {
         }
         self.check_name(spec, about)?;
         let ids = (self.live.next()..).take(spec.count.max(1) as usize);
-        let protocol = ProtocolRecord::byzantine(spec.protocol, configuration.epoch);
+        let protocol = ProtocolRecord::byzantine(spec.protocol, configuration.epoch)
+            .created_under(self.live.version.active);
         let protocol = if is_promoted {
             protocol.promoted()
         } else {

@@ -127,14 +127,15 @@ impl Replica {
     fn run_timer(&mut self, timer: &Arc<Entry>, now: i64, command: &mut Command<'_>) {
         self.advance_timer(timer, now);
         command.bytes += timer.bytes.len();
-        let (mut why, has_started) = match self.run_later(timer, Caller::Timer, command) {
+        let ((mut why, details), has_started) = match self.run_later(timer, Caller::Timer, command)
+        {
             Some((_, true)) => return self.wake(Queue::of_call(&timer.bytes), command),
             Some((execution, _)) if execution.verdict == Verdict::Completed => return,
             Some((execution, _)) => (self.exception_in(&execution.reply), !self.has_refused),
-            None => (
-                "its method has `when`, and the condition is false".to_owned(),
-                false,
-            ),
+            None => {
+                let why = "its method has `when`, and the condition is false";
+                ((why.to_owned(), String::new()), false)
+            }
         };
         if has_started || !self.is_current() {
             if self.is_current()
@@ -155,7 +156,7 @@ impl Replica {
                     ..Entry::clone(timer)
                 })));
             }
-            return self.record_failure(timer, &why, now);
+            return self.record_failure(timer, &(why + &details), now);
         }
         let state = TimerState::Suspended;
         self.agendas.change(Change::Set(Arc::new(Entry {
@@ -169,12 +170,18 @@ impl Replica {
         ));
     }
 
-    fn exception_in(&self, reply: &[u8]) -> String {
+    /// Returns the class and the message of an exception, and its details.
+    fn exception_in(&self, reply: &[u8]) -> (String, String) {
         // Decoding creates the exception's objects, which must not stay in the heap.
         let cx = &mut *crate::Context::of_replica(self.code);
         let raised = crate::decode_reply::<()>(reply, cx).err();
-        let (class, message) = raised.map(|raised| raised.describe(cx)).unwrap_or_default();
-        format!("{class}: {message}")
+        let Some(raised) = raised else {
+            return Default::default();
+        };
+        let (class, message) = raised.describe(cx);
+        let details = raised.details(cx).into_iter();
+        let details = details.map(|line| format!("; {line}"));
+        (format!("{class}: {message}"), details.collect())
     }
 
     fn record_failure(&mut self, timer: &Entry, why: &str, now: i64) {

@@ -1,6 +1,7 @@
 //! The methods of `list` that work on many elements.
 
 use super::{List, SHORT_MAX, position, records_shifts};
+use crate::value::collection::present;
 use crate::value::{Key, Show, Text, Value};
 use crate::{Outcome, limits};
 
@@ -29,6 +30,38 @@ impl<T: Value> List<T> {
 
     pub fn append_all(&mut self, more: List<T>) {
         more.into_iter().for_each(|item| self.append(item));
+    }
+
+    /// Returns `self + more`.
+    #[must_use]
+    pub fn plus(mut self, more: List<T>) -> List<T> {
+        self.append_all(more);
+        self
+    }
+
+    /// Returns the index and the element that `pop ()` removes.
+    ///
+    /// # Errors
+    /// `no_such_element` if the list is empty.
+    #[track_caller]
+    pub fn to_pop(&self) -> Outcome<(i64, T)> {
+        let last = present(
+            self.at_ref(i64::from(self.length()) - 1).ok(),
+            "pop () of an empty list",
+        )?;
+        Ok((i64::from(self.length()) - 1, last))
+    }
+
+    /// Like [`List::to_pop`], for `pop_first ()`.
+    ///
+    /// # Errors
+    /// `no_such_element` if the list is empty.
+    #[track_caller]
+    pub fn to_pop_first(&self) -> Outcome<(i64, T)> {
+        Ok((
+            0,
+            present(self.at_ref(0).ok(), "pop_first () of an empty list")?,
+        ))
     }
 
     pub fn reverse(&mut self) {

@@ -1,0 +1,112 @@
+//! Raises the exceptions of `assert` and of contracts.
+//!
+//! The message of such an exception is the text of the condition, because programs can read it and old
+//! logs must replay it. The values of the operands go into its details.
+
+use crate::describe::brief;
+use crate::exception::{Outcome, Predefined, Raised};
+use crate::observe;
+use crate::value::{Text, Value};
+
+/// A check that has failed. Generated code adds the operands, and then raises it.
+#[must_use]
+pub struct Check {
+    kind: Predefined,
+    condition: &'static str,
+    message: Option<String>,
+    operands: Vec<(&'static str, String)>,
+}
+
+macro_rules! conditions {
+    ($($(#[$doc:meta])* $name:ident = $kind:ident;)*) => {$(
+        $(#[$doc])*
+        ///
+        /// # Errors
+        /// Raises the exception for this kind of check if `holds` is false.
+        #[inline]
+        #[track_caller]
+        pub fn $name(holds: bool, condition: &'static str) -> Outcome<()> {
+            match holds {
+                true => Ok(()),
+                false => Err(Check::$name(condition).raised()),
+            }
+        }
+
+        impl Check {
+            $(#[$doc])*
+            #[cold]
+            pub fn $name(condition: &'static str) -> Check {
+                Check {
+                    kind: Predefined::$kind,
+                    condition,
+                    message: None,
+                    operands: Vec::new(),
+                }
+            }
+        }
+    )*};
+}
+
+conditions! {
+    /// `assert`
+    assertion = AssertionFailed;
+    /// `pre`
+    precondition = PreconditionFailed;
+    /// `post`
+    postcondition = PostconditionFailed;
+    /// `invariant`
+    invariant = InvariantFailed;
+}
+
+impl Check {
+    /// Returns the value of an operand, and keeps a copy in case the check fails.
+    #[inline]
+    pub fn keep<T: Value>(copy: &mut Option<T>, value: T) -> T {
+        *copy = Some(value.clone());
+        value
+    }
+
+    /// Adds an operand that is written as `text` in the source. Taking it by value lets the variable
+    /// stay in a register while checks succeed.
+    #[cold]
+    pub fn operand<T: Value>(mut self, text: &'static str, value: T) -> Check {
+        // A reference would be shown as a number that means nothing to the reader.
+        if !T::REFERENCES {
+            self.operands.push((text, brief(&|f| value.describe(f))));
+        }
+        self
+    }
+
+    /// Adds an operand that has passed through [`Check::keep`], unless it was not evaluated.
+    #[cold]
+    pub fn kept<T: Value>(self, text: &'static str, copy: Option<T>) -> Check {
+        match copy {
+            Some(value) => self.operand(text, value),
+            None => self,
+        }
+    }
+
+    /// Sets the message of an `assert`, which replaces the text of the condition.
+    #[cold]
+    pub fn message(mut self, message: &Text) -> Check {
+        self.message = Some(message.to_string());
+        self
+    }
+
+    #[cold]
+    #[must_use]
+    #[track_caller]
+    pub fn raised(mut self) -> Raised {
+        let message = self.message.as_deref().unwrap_or(self.condition);
+        if self.message.is_some() {
+            self.operands
+                .insert(0, (self.condition, "false".to_owned()));
+        }
+        observe::check_failed(self.kind, message, &self.operands);
+        let raised = Raised::predefined(self.kind, message);
+        let operands = self.operands.iter();
+        operands.fold(raised, |raised, (text, value)| {
+            raised.noting(format_args!("{text} is {value}"))
+        })
+    }
+}
