@@ -25,6 +25,7 @@ mod logical;
 mod lost;
 mod members;
 mod memory;
+mod method_log;
 mod mistakes;
 mod names;
 mod nested;

@@ -6,6 +6,7 @@
 
 mod depot;
 mod futures;
+mod remainders;
 mod rescue;
 mod upgrade;
 

@@ -4,27 +4,43 @@ use crate::depot::{DEPOT, Model, status};
 use cmsl_harness::{Hosts, Process, Signal, until};
 use cmsl_runtime::identity::VERSION_MAX;
 use cmsl_tests::{Outcome, beside_tests, repository, run};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::LazyLock;
+use std::sync::{LazyLock, Mutex};
 
 const COMMIT: &str = "c031589e";
 const RELEASED_VERSION: u16 = 3;
 
 /// The depot, as the last release builds it.
-static RELEASED: LazyLock<PathBuf> = LazyLock::new(|| {
+static RELEASED: LazyLock<PathBuf> = LazyLock::new(|| built_by_release("tests/released/depot"));
+
+/// Builds a program of the repository with the last release, and returns the executable.
+pub fn built_by_release(source: &str) -> PathBuf {
+    static BUILT: Mutex<BTreeMap<String, PathBuf>> = Mutex::new(BTreeMap::new());
+    let mut built = BUILT.lock().unwrap();
+    let executable = built.entry(source.to_owned());
+    executable
+        .or_insert_with(|| build_by_release(source))
+        .clone()
+}
+
+fn build_by_release(source: &str) -> PathBuf {
+    let name = Path::new(source).file_name().unwrap();
+    let executable = Path::new("built").join(name);
     // This also writes the cargo settings with which programs build quickly.
     LazyLock::force(&DEPOT);
     let folder = beside_tests(&format!("release-{COMMIT}"));
     let script = r#"set -eu -o pipefail
-        mkdir -p "$1"; git archive "$2" | tar -x -C "$1"; source=$PWD/tests/released/depot; cd "$1"
+        mkdir -p "$1"; git archive "$2" | tar -x -C "$1"; source=$PWD/$4; cd "$1"
         "$3" build --locked --target-dir target -p cmsl
-        CMSL_HOME=$1-home target/debug/cmsl build "$source" -o built/depot"#;
+        CMSL_HOME=$1-home target/debug/cmsl build "$source" -o "$5""#;
     let mut command = Command::new("bash");
     command
         .args(["-c", script, "build"])
         .arg(&folder)
-        .args([COMMIT, env!("CARGO")]);
+        .args([COMMIT, env!("CARGO"), source])
+        .arg(&executable);
     command.current_dir(repository());
     // This is two builds, which can exceed the timeout of `run`.
     let built = command.output().unwrap();
@@ -33,10 +49,10 @@ static RELEASED: LazyLock<PathBuf> = LazyLock::new(|| {
         "{}",
         String::from_utf8_lossy(&built.stderr)
     );
-    folder.join("built/depot")
-});
+    folder.join(executable)
+}
 
-fn kernel(program: &Path, words: &[&str], data: &Path) -> Outcome {
+pub fn kernel(program: &Path, words: &[&str], data: &Path) -> Outcome {
     let mut command = Command::new(program);
     command.arg("kernel").args(words).arg("--data").arg(data);
     run(command)

@@ -344,7 +344,8 @@ rules! {
     /// copy is a new object, so no collection contains it, even if one has an object with the same
     /// attributes.
     ///
-    /// Use a key that is compared by value: a number, a string, or a tuple such as `tuple<int, int>`.
+    /// Use a key that is compared by value, such as a number or a string. For a key of two parts, nest
+    /// two maps.
     COPY_AS_KEY = "W0522" Warning "a copied object is looked up by identity";
 
     /// A server with `partitions (n)` is *keyed*: it has an object for each key, which is a string of 1 to

@@ -227,6 +227,10 @@ impl BodyEmitter<'_> {
         let shown = shown.collect();
         let text = formatted(pieces, shown);
         match template {
+            Template::Format if arguments.is_empty() => {
+                let text = pieces.iter().map(text_of).collect::<String>().into();
+                self.literal(&crate::ir::Literal::String(text), Type::String)
+            }
             Template::Format => Code::fallible(quote!(Text::new(#text)), later),
             Template::Print => Code::atom(quote!(print(#text, cx)), Cx::Writes),
             Template::Println => Code::atom(quote!(println(#text, cx)), Cx::Writes),

@@ -102,11 +102,41 @@ impl Check {
             self.operands
                 .insert(0, (self.condition, "false".to_owned()));
         }
+        let operands = self.operands.iter();
+        let notes: Vec<_> = operands
+            .map(|(text, value)| format!("{} is {value}", balanced(text)))
+            .collect();
         observe::check_failed(self.kind, message, &self.operands);
         let raised = Raised::predefined(self.kind, message);
-        let operands = self.operands.iter();
-        operands.fold(raised, |raised, (text, value)| {
-            raised.noting(format_args!("{text} is {value}"))
-        })
+        notes.into_iter().fold(raised, Raised::noting)
+    }
+}
+
+/// Restores the parentheses at the ends of an expression's text, which the compiler leaves out, as in
+/// `a) * (b`. It cannot add them, because the same text is the message that replicas compare.
+fn balanced(text: &str) -> String {
+    let (mut unopened, mut unclosed, mut quote) = (0, 0_usize, None);
+    let mut chars = text.chars();
+    while let Some(c) = chars.next() {
+        match (quote, c) {
+            (Some(_), '\\') => _ = chars.next(),
+            (Some(open), _) if c == open => quote = None,
+            (None, '"' | '\'') => quote = Some(c),
+            (None, '(') => unclosed += 1,
+            (None, ')') if unclosed == 0 => unopened += 1,
+            (None, ')') => unclosed -= 1,
+            _ => {}
+        }
+    }
+    ["(".repeat(unopened).as_str(), text, &")".repeat(unclosed)].concat()
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn parentheses_are_restored_except_in_literals() {
+        assert_eq!(super::balanced("a + b) * (f (c"), "(a + b) * (f (c))");
+        let whole = r#"f ("\"(", ')')"#;
+        assert_eq!(super::balanced(whole), whole);
     }
 }

@@ -63,9 +63,7 @@ pub(super) fn futile(copies: &Copies<'_>) -> Vec<(Copier, Diagnostic)> {
         let message = "this object is a copy, so it never matches a stored one";
         let warning = Diagnostic::new(servers::COPY_AS_KEY, span, message)
             .note("objects are compared by identity")
-            .help(
-                "use a key that is compared by value, such as a number, a string or a `tuple<…>`",
-            );
+            .help("use a key that is compared by value, such as a number or a string");
         Some(match copied == span {
             true => (copier, warning),
             false => (
