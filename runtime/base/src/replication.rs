@@ -95,6 +95,13 @@ impl Replication {
         }
     }
 
+    /// The inverse of [`Replication::name`].
+    #[doc(hidden)]
+    pub fn named(name: &str) -> Option<Self> {
+        let mut all = (0..=u8::MAX).filter_map(Self::from_tag);
+        all.find(|it| it.name() == name)
+    }
+
     #[doc(hidden)]
     #[must_use]
     pub fn quorum(self) -> Quorum {

@@ -9,6 +9,7 @@ pub mod atomic;
 pub mod directory;
 mod first;
 pub mod keyed;
+pub mod load;
 pub mod queued;
 
 pub use first::FirstCalls;

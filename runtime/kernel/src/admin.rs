@@ -1,6 +1,7 @@
 //! Requests that administer a running cluster, shared by the commands, backups and joining hosts.
 
 pub(crate) mod link;
+pub(crate) mod progress;
 pub(crate) mod wait;
 
 use cmsl_base::identity::{HostId, HostInfo, Known};

@@ -10,6 +10,7 @@
 mod attempts;
 mod blobs;
 mod byzantine;
+mod dump;
 mod fetch;
 mod file;
 mod hosts;
@@ -25,6 +26,9 @@ mod tokens;
 mod verify;
 
 pub(crate) use byzantine::{hash_of_backup, restore_configured, stored_backup};
+pub use dump::{DumpSource, dump};
+pub(crate) use dump::{contents_text, listed};
+pub(crate) use fetch::directory_of;
 pub use fetch::{BackupOptions, backup};
 pub use memory::MemoryBackup;
 pub use rescue::{Rescue, rescue};
@@ -36,6 +40,8 @@ pub use tokens::OldTokens;
 pub use verify::{verify_cluster, verify_file};
 
 use super::driver::StartError;
+use crate::directory::Catalogue;
+use crate::replication::CertifiedBackup;
 use cmsl_base::identity::ServerId;
 use cmsl_base::wire::Part;
 use std::fmt;
@@ -89,6 +95,15 @@ trait Source {
 
     fn read(&self, server: ServerId) -> Result<Part, Failed> {
         self.read_range(server, 0..self.length(server).unwrap_or(0))
+    }
+}
+
+/// Decodes the directory in a backup of either kind of cluster.
+fn catalogue_in(whole: &dyn Source) -> Result<Catalogue, Failed> {
+    let directory = whole.read(ServerId::DIRECTORY)?;
+    match CertifiedBackup::read(&directory) {
+        Ok(certified) => byzantine::catalogue(&certified),
+        Err(_) => hosts::catalogue(&directory),
     }
 }
 

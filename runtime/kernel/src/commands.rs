@@ -17,6 +17,7 @@ mod error;
 mod finalize;
 mod hosts;
 mod keys;
+mod load;
 mod operator;
 mod polling;
 pub mod probe;
@@ -30,7 +31,7 @@ mod syntax;
 mod tokens;
 mod tolerance;
 
-use super::backup::{BackupOptions, OldTokens, Rescue, Selection};
+use super::backup::{BackupOptions, DumpSource, OldTokens, Rescue, Selection};
 use super::options::KernelOptions;
 use crate::commands::rollback::Confirmation;
 use crate::options::arguments::{self, NotRun, is_set, required, value, values};
@@ -50,6 +51,7 @@ pub use finalize::{finalize, finalize_new};
 pub(crate) use hosts::{addresses, shared_key};
 use hosts::{first_host, join, run};
 pub use keys::{ClientKey, admit, list as list_keys, rotate};
+pub use load::{Load, load};
 pub use operator::{Operator, keygen, renew};
 pub use rebalance::rebalance;
 pub use request_ids::set_request_ids;
@@ -141,6 +143,10 @@ pub enum Command {
     VerifyFile(PathBuf),
     /// Check that this program can read the data of a running cluster.
     VerifyCluster(Box<Contact>, Option<Duration>),
+    /// Write the servers with these names, classes or ids as JSON Lines.
+    Dump(Vec<String>, DumpSource),
+    /// Create the servers of a dump.
+    Load(Load, Box<Contact>),
     /// Delete the server with this name, class or id.
     Delete(String, Box<Contact>, Confirmation),
     /// Change the tolerance of a server.
@@ -305,6 +311,14 @@ fn convert(program: &str, matches: &ArgMatches) -> Result<Command, String> {
             Some(file) => Command::VerifyFile(file.into()),
             None => Command::VerifyCluster(cluster_to_read(matches)?, wait(matches)?),
         },
+        "dump" => Command::Dump(
+            values(matches, "SERVER"),
+            match value(matches, "backup") {
+                Some(file) => DumpSource::Backup(file.into()),
+                None => DumpSource::Cluster(cluster_to_read(matches)?, wait(matches)?),
+            },
+        ),
+        "load" => Command::Load(Load::from_matches(matches)?, cluster(matches)?),
         "delete" => {
             let server = positional(matches, "SERVER")?.to_owned();
             Command::Delete(server, cluster(matches)?, confirmation(matches))
@@ -386,6 +400,7 @@ fn selection(matches: &ArgMatches) -> Selection {
     Selection {
         only: words("servers"),
         except: words("except"),
+        is_for_dump: false,
     }
 }
 
@@ -518,7 +533,7 @@ fn owner_here(data: &Path) -> Result<(NodeIdentity, JoinState), CommandError> {
 fn cluster(matches: &ArgMatches) -> Result<Box<Contact>, String> {
     match cluster_to_read(matches)? {
         cluster if cluster.is_read_only => {
-            Err("--cluster: a read-only key permits only `backup`, `verify`, `blob get` and `blob list`".to_owned())
+            Err("--cluster: a read-only key permits only `backup`, `verify`, `dump`, `blob get` and `blob list`".to_owned())
         }
         cluster => Ok(cluster),
     }

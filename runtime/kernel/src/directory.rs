@@ -18,6 +18,7 @@ mod keyed;
 mod members;
 mod moves;
 mod placement;
+mod publish;
 mod regrowth;
 mod room;
 mod stores;
@@ -36,11 +37,12 @@ pub use placement::{HostLoad, PlacementRequest, TooFewHosts, place};
 pub use version::ClusterVersion;
 
 use super::replication::{ProtocolRecord, Requirements, requirements};
-use cmsl_base::identity::{HostId, KEYED_VERSION, PublicKey, ServerId};
+use cmsl_base::identity::{HostId, KEYED_VERSION, LOAD_VERSION, PublicKey, ServerId};
 use cmsl_base::mutex::Mutex;
 use cmsl_base::sorted::SortedMap;
 use cmsl_base::wire::Wire;
 use cmsl_client::call::directory::{DirectoryCall, DirectoryReply, STAMP, ServerSpec};
+use cmsl_client::call::load::begins_load;
 use cmsl_object::{Damaged, Environment, Execution, ServerClass, Service};
 use cmsl_protocol::REPLICAS_MAX;
 use std::collections::{BTreeSet, VecDeque};
@@ -182,6 +184,10 @@ impl Directory {
             DirectoryCall::Drained(server) => done(self.drained(*server)),
             DirectoryCall::Fence(servers) => done(Some(self.fence(servers))),
             DirectoryCall::Readmit(server) => done(self.readmit(*server)),
+            DirectoryCall::Publish(servers) => match self.publish(servers) {
+                Ok(change) => done(Some(change)),
+                Err(reply) => (reply, nothing),
+            },
             DirectoryCall::Invite {
                 name,
                 replaces,
@@ -242,6 +248,10 @@ impl Directory {
         patient: bool,
         owner: Option<u128>,
     ) -> Result<Change, DirectoryReply> {
+        // A new cluster may be about to finalize its version.
+        if patient && begins_load(&spec.args) && self.live.version.active < LOAD_VERSION {
+            return Err(DirectoryReply::Wait);
+        }
         let Requirements {
             replicas,
             needs_incarnations: alive_only,
@@ -337,6 +347,11 @@ impl Directory {
             Some(_) if spec.count > SERVERS_PER_CREATION_MAX => invalid(format!(
                 "server {class}: at most {SERVERS_PER_CREATION_MAX} at once"
             )),
+            Some(_) if begins_load(&spec.args) && self.live.version.active < LOAD_VERSION => {
+                invalid(format!(
+                    "server {class}: loading needs cluster version 4; upgrade all hosts, and run `kernel finalize`"
+                ))
+            }
             Some(about) => self.check_keyed(spec, about).map(|()| about),
         }
     }

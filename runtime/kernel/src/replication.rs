@@ -23,6 +23,7 @@ use super::memory::Room;
 use crate::host::failure_detector::FailureDetector;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{Configuration, HostId, PublicKey, Replication, ServerId, Signer};
+use cmsl_base::replication::Quorum;
 use cmsl_base::wire::{Part, Reader, WireError, Writer};
 use cmsl_client::call::directory::{DirectoryCall, DirectoryReply, Model, ServerSpec};
 use cmsl_net::status::{DiskSpace, ReplicaStatus, ServerView};
@@ -171,6 +172,32 @@ pub(crate) fn requirements(
     }
 }
 
+/// Returns the reason why `kernel load` cannot create a server with this protocol.
+pub(crate) fn obstacle_to_load(protocol: Replication, is_byzantine: bool) -> Option<String> {
+    let why = match protocol {
+        Replication::Register => "it has no log in which to send a state; add --protocol executive",
+        Replication::Backoff => "its callers execute its calls; add --protocol bft",
+        Replication::Bft if !is_byzantine => {
+            "that needs a Byzantine cluster; add --protocol executive"
+        }
+        Replication::Executive | Replication::Logical | Replication::Timed | Replication::Bft => {
+            return None;
+        }
+    };
+    Some(format!(
+        "a server with protocol {} cannot be loaded, because {why}",
+        protocol.name()
+    ))
+}
+
+/// Returns the model with which `kernel load` creates a server. The directory does not store the declared one.
+pub(crate) fn load_model(protocol: Replication) -> Model {
+    match protocol.quorum() == Quorum::Byzantine {
+        true => Model::Byzantine,
+        false => Model::Crash,
+    }
+}
+
 /// Returns the replicas whose data a server keeps if it is rolled back to an earlier program.
 pub(crate) fn kept_in_rollback(view: &ServerView) -> Vec<&ReplicaStatus> {
     let replicas = view.replicas.iter().map(|(_, replica)| replica);
@@ -271,6 +298,11 @@ pub(crate) trait Policy {
     /// its snapshot changes. `build` is as in [`Start`].
     fn complete(&self, backup: Part, _class: &ServerClass, _build: u64) -> Result<Part, String> {
         Ok(backup)
+    }
+
+    /// Whether a server's part of a backup has calls that the result of `state_in` lacks.
+    fn has_calls_after_state(&self, _backup: &Part) -> bool {
+        false
     }
 
     /// Extracts the service's state from a server's part of a backup.

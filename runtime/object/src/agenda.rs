@@ -10,6 +10,7 @@
 mod activity;
 mod blocks;
 mod encoding;
+mod loading;
 mod notes;
 mod queues;
 pub(crate) mod targets;
@@ -19,9 +20,10 @@ pub use activity::Activity;
 pub(crate) use blocks::BlockChange;
 pub use blocks::{Lock, Progress, Record};
 pub(crate) use encoding::{prefix_changes, split_changes};
+pub(crate) use loading::LoadChange;
 pub(crate) use notes::Notes;
 pub(crate) use queues::Queue;
-pub(crate) use timers::Pending;
+pub(crate) use timers::{Pending, check_timer};
 
 pub use targets::CallTarget;
 pub use timers::{after, cancel, every};
@@ -114,6 +116,7 @@ pub(crate) enum Change {
     /// than the one with this `number`.
     DeleteKey(Arc<Entry>),
     Block(BlockChange),
+    Load(LoadChange),
 }
 
 /// One version of an agenda. Cloning takes constant time.
@@ -144,6 +147,7 @@ pub struct Agenda {
     outcome_bytes: usize,
     /// `None` until the server has taken part in an atomic block with others.
     blocks: Option<Arc<blocks::Blocks>>,
+    loading: loading::Loading,
 }
 
 impl Agenda {
@@ -238,8 +242,16 @@ impl Agenda {
         self.timers.get(&(0, number))
     }
 
+    /// Iterates over the timers in the order of their numbers.
+    pub(crate) fn timers(&self) -> impl Iterator<Item = &Arc<Entry>> {
+        self.timers.values()
+    }
+
     /// Skips the timers of locked keys.
     pub(crate) fn first_timer(&self) -> Option<&Arc<Entry>> {
+        if self.is_held() {
+            return None;
+        }
         if self.has_locks() {
             let is_free = |it: &&Arc<Entry>| self.lock_on(Queue::of_call(&it.bytes)).is_none();
             let mut timers = self.timers_by_due.values();
@@ -331,6 +343,7 @@ impl Agenda {
             Change::Rewind(now) => self.rewind(*now),
             Change::DeleteKey(deletion) => self.delete_key(deletion),
             Change::Block(change) => self.apply_to_blocks(change),
+            Change::Load(change) => self.apply_to_load(change),
         }
     }
 

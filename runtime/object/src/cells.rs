@@ -299,6 +299,14 @@ impl Service for Cells {
         Some(super::summary_of(self.freeze()))
     }
 
+    fn into_portable(self: Box<Self>) -> Result<Option<crate::dump::Portable>, Damaged> {
+        let mut state = self.object.into_portable()?;
+        if let Some(state) = &mut state {
+            state.merge(&mut self.cells.values().map(|cell| &*cell.value))?;
+        }
+        Ok(state)
+    }
+
     fn describe(&self) -> String {
         let mut text = format!("{} written cells", self.cells.len());
         for cell in self.cells.values().take(DESCRIBED_MAX) {

@@ -5,6 +5,7 @@
 //! its index in that list, so a [`Field`] has the same number in every subclass.
 
 use super::graph::{Decoder, Encoder};
+use super::served::Check;
 use super::tracer::Tracer;
 use super::value::Value;
 use super::{CallTarget, Damaged};
@@ -153,6 +154,12 @@ pub struct ClassInfo {
     /// The fingerprint (a hash) and the source code of each invariant, including those of the
     /// bases.
     pub invariants: &'static [(u64, &'static str)],
+    /// Evaluates the invariants for one object, if there are any.
+    pub check: Option<Check>,
+    /// For a server class whose servers can be keyed, its constructors.
+    pub constructors: &'static [CallTarget],
+    /// For a server class, the parameter types that contain enumerations: as in a signature, and with the values.
+    pub enumerations: &'static [(&'static str, &'static str)],
     /// For a server class, the parameter names of its constructors and methods, by method number.
     /// The names detect swapped parameters, so methods with fewer than two are omitted.
     pub parameters: &'static [(u64, &'static [&'static str])],
@@ -186,6 +193,9 @@ impl ClassInfo {
             initialised: &[],
             inverses: &[],
             invariants: &[],
+            check: None,
+            constructors: &[],
+            enumerations: &[],
             parameters: &[],
             calls: &[],
             waiting: &[],
@@ -269,6 +279,31 @@ impl ClassInfo {
     #[must_use]
     pub const fn with_invariants(self, invariants: &'static [(u64, &'static str)]) -> ClassInfo {
         ClassInfo { invariants, ..self }
+    }
+
+    #[must_use]
+    pub const fn checked_by(self, check: Check) -> ClassInfo {
+        let check = Some(check);
+        ClassInfo { check, ..self }
+    }
+
+    #[must_use]
+    pub const fn with_constructors(self, constructors: &'static [CallTarget]) -> ClassInfo {
+        ClassInfo {
+            constructors,
+            ..self
+        }
+    }
+
+    #[must_use]
+    pub const fn with_enumerations(
+        self,
+        enumerations: &'static [(&'static str, &'static str)],
+    ) -> ClassInfo {
+        ClassInfo {
+            enumerations,
+            ..self
+        }
     }
 
     #[must_use]

@@ -27,10 +27,11 @@ pub(crate) use classes::Classes;
 use cmsl_base::schema::{Attribute, Misfit, Place, Schema, places, steps};
 pub(crate) use cmsl_base::schema::{Step, Type};
 use cmsl_base::wire::{Reader, Writer};
-use origin::{present, stored, text};
+pub(crate) use origin::stored;
+use origin::{present, text};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-pub(crate) use types::{convert, convert_edit, skip_value};
+pub(crate) use types::{convert, convert_edit, default_value, skip_value};
 
 /// The first line of a pseudo-definition that holds a program's [rules](super::rules), meaning its
 /// invariants and inverse relations, instead of a class. No object refers to such a definition.
@@ -145,6 +146,10 @@ impl Definition {
             foreign,
             translated: (translated != text).then_some(translated),
         }
+    }
+
+    pub fn text(&self) -> &str {
+        &self.text
     }
 
     fn translated(&self) -> &str {

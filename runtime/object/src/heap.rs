@@ -11,6 +11,7 @@
 //! | --- | --- |
 //! | [`command`] | Undo records, and the delta of a command |
 //! | [`load`] | Applying deltas and loading snapshots |
+//! | [`merge`] | Applying the deltas of all cells of a register |
 //! | [`partition`] | The root of a partition of a keyed server |
 //! | [`images`] | The copies with which a prepared atomic block can be undone |
 //! | [`frozen`] | Snapshots and hashes of the committed state |
@@ -34,12 +35,13 @@ mod ids;
 mod images;
 mod load;
 mod marking;
+mod merge;
 mod partition;
 mod slots;
 
 pub(crate) use collector::Pending;
 pub use collector::{Collector, collect_eagerly};
-pub(crate) use command::{DEFINED, NoDelta, Retention, Writes};
+pub(crate) use command::{CLASS, DEFINED, NoDelta, ROOT, Retention, Writes};
 pub(crate) use frozen::{AttributeChecksums, Committed};
 pub use marking::{Garbage, Marking};
 pub(crate) use partition::{PARTITION_NUMBER, Partition};
@@ -108,6 +110,8 @@ pub struct Heap<S: ?Sized = dyn Store> {
     markings: marking::Schedule,
     pub(crate) warnings: Warnings,
     pub(crate) skipped: Skipped,
+    /// Set only while deltas are [merged](merge).
+    pub(crate) renumbering: Option<merge::Renumbering>,
     pub(crate) store: S,
 }
 
@@ -220,6 +224,7 @@ impl<S: Store + Default> Heap<S> {
             markings: marking::Schedule::default(),
             warnings: Warnings::default(),
             skipped: Skipped::default(),
+            renumbering: None,
             store,
         }
     }

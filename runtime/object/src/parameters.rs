@@ -80,6 +80,11 @@ pub(crate) fn replace_trailer(call: &mut Vec<u8>, names: &[&str], key: Option<&s
     write_trailer(call, names, None, key);
 }
 
+/// Appends a trailer with these names and this key to a call that has none.
+pub(crate) fn append_own_trailer(call: &mut Vec<u8>, names: &[&str], key: Option<&str>) {
+    write_trailer(call, names, None, key);
+}
+
 fn write_trailer(to: &mut Vec<u8>, names: &[&str], fingerprint: Option<u64>, key: Option<&str>) {
     let count = names.len().min((HAS_KEY - 1).into()) as u16;
     let names = names.iter().take(count.into());

@@ -70,7 +70,7 @@ fn storable<'a>(server: &'a ClassInfo, classes: &'a [ClassInfo]) -> Vec<&'a Clas
 
 /// Returns the handles in the attribute at index `place`, or in all attributes if `place` is
 /// `None`.
-fn references(object: &dyn Object, place: Option<usize>) -> Vec<Handle> {
+pub(crate) fn references(object: &dyn Object, place: Option<usize>) -> Vec<Handle> {
     let mut handles = Vec::new();
     let mut number = 0;
     object.all(&mut |attribute| {

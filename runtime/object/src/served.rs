@@ -10,7 +10,7 @@ use super::exception::Outcome;
 use super::reference::{Handle, Ref};
 use super::server::{Caller, Replica};
 use super::store::Store;
-use std::any::TypeId;
+use std::any::{Any, TypeId};
 use std::sync::Arc;
 
 /// The call dispatch that the compiler generates for each server class.
@@ -55,6 +55,24 @@ pub trait Served: Class {
     }
 }
 
+/// A generated function that evaluates the invariants of a class.
+pub type Check = fn(Subject<'_>) -> Outcome<()>;
+
+/// An object whose invariants are to be evaluated, with the context of its heap.
+pub struct Subject<'a>(Handle, &'a mut dyn Any);
+
+impl Subject<'_> {
+    /// # Errors
+    /// The exception that `invariants` raises.
+    pub fn check<T, S: Store>(
+        self,
+        invariants: fn(&Ref<T>, &mut Context<S>) -> Outcome<()>,
+    ) -> Outcome<()> {
+        let cx = self.1.downcast_mut().expect("a program has one store");
+        invariants(&Ref::local(self.0), cx)
+    }
+}
+
 /// The objects of one replica of a server of class `T`.
 pub struct ServerObject<T: Served>(Context<T::Store>);
 
@@ -80,6 +98,7 @@ pub(crate) trait Dispatch: Send {
     fn construct(&mut self, call: &Call<'_>) -> Outcome<Handle>;
     fn serve(&mut self, root: Handle, call: &Call<'_>, caller: Caller) -> Outcome<Answer>;
     fn cell(&mut self, call: &Call<'_>) -> Outcome<CellAccess>;
+    fn check(&mut self, object: Handle, check: Check) -> Outcome<()>;
 }
 
 impl<T: Served> Dispatch for ServerObject<T> {
@@ -111,5 +130,9 @@ impl<T: Served> Dispatch for ServerObject<T> {
 
     fn cell(&mut self, call: &Call<'_>) -> Outcome<CellAccess> {
         T::cell(call, &mut self.0)
+    }
+
+    fn check(&mut self, object: Handle, check: Check) -> Outcome<()> {
+        check(Subject(object, &mut self.0))
     }
 }

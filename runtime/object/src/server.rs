@@ -8,6 +8,8 @@
 
 pub(crate) mod blocks;
 mod keys;
+pub(crate) mod loading;
+pub(crate) mod portable;
 mod repetitions;
 mod second_copy;
 mod transaction;
@@ -38,7 +40,10 @@ use blocks::{DecidedReply, LockEvents};
 use cmsl_base::wire::Wire;
 use cmsl_client::call::atomic::is_of_block;
 use cmsl_client::call::keyed::split_partition_call;
+use cmsl_client::call::load::{INSTALL, LOAD, begins_load};
 use cmsl_client::call::{RESET_CLOCK, ROLL_BACK, SET_REQUEST_IDS, is_read_only, read_only};
+use loading::INSTALLATION;
+use portable::Portable;
 use repetitions::Expected;
 use second_copy::SecondCopy;
 use std::sync::Arc;
@@ -176,6 +181,14 @@ impl Replica {
             self.headers.applied(None);
             return self.replies.set_budget(call);
         }
+        if method == INSTALL {
+            self.headers.applied(None);
+            return self.execute_install();
+        }
+        if method == LOAD || begins_load(call) {
+            self.headers.applied(None);
+            return self.load_step(call);
+        }
         let mut execution = match self.surplus() {
             _ if method == ROLL_BACK => {
                 self.roll_back(call.get(size_of::<u64>()..).unwrap_or_default())
@@ -191,6 +204,26 @@ impl Replica {
             environment,
         );
         execution
+    }
+
+    /// Applies the changes of the agenda and of the objects in another replica's delta.
+    fn apply_changes(&mut self, delta: &[u8]) -> Result<(), Damaged> {
+        let (changes, delta) = split_changes(delta)?;
+        let earlier = changes.iter().filter_map(|change| match change {
+            Change::Objects(delta) => Some(delta.as_slice()),
+            _ => None,
+        });
+        for (applied, delta) in earlier.chain([delta]).enumerate() {
+            if let Err(damaged) = self.heap_mut().apply(delta) {
+                (0..applied).for_each(|_| self.heap_mut().undo_newest());
+                return Err(damaged);
+            }
+            self.is_reviewed &= delta.is_empty();
+        }
+        changes
+            .into_iter()
+            .for_each(|change| self.agendas.change(change));
+        Ok(())
     }
 
     /// Executes a `RESET_CLOCK` call. Timers that were set by the wrong clock move back with it.
@@ -337,7 +370,7 @@ impl Service for Replica {
     fn abandon(&mut self, call: &[u8], begun: &[u64], environment: &Environment) -> Execution {
         let is_ordinary = |it: Call<'_>| {
             !is_read_only(it.number)
-                && ![RESET_CLOCK, SET_REQUEST_IDS, ROLL_BACK].contains(&it.number)
+                && ![RESET_CLOCK, SET_REQUEST_IDS, ROLL_BACK, LOAD, INSTALL].contains(&it.number)
         };
         if !self.has_current_agenda(call, environment)
             || !Call::parse(call).is_some_and(is_ordinary)
@@ -423,21 +456,10 @@ impl Service for Replica {
         let (delta, execution) = Executions::split(delta);
         let (header, delta) = Header::split(delta)?;
         let (reply, delta) = Reply::in_delta(delta)?;
-        let (changes, delta) = split_changes(delta)?;
-        let earlier = changes.iter().filter_map(|change| match change {
-            Change::Objects(delta) => Some(delta.as_slice()),
-            _ => None,
-        });
-        for (applied, delta) in earlier.chain([delta]).enumerate() {
-            if let Err(damaged) = self.heap_mut().apply(delta) {
-                (0..applied).for_each(|_| self.heap_mut().undo_newest());
-                return Err(damaged);
-            }
-            self.is_reviewed &= delta.is_empty();
+        match delta == INSTALLATION {
+            true => self.install()?,
+            false => self.apply_changes(delta)?,
         }
-        changes
-            .into_iter()
-            .for_each(|change| self.agendas.change(change));
         self.agendas.push();
         self.replies.push(reply);
         self.headers.applied(header);
@@ -582,6 +604,10 @@ impl Service for Replica {
             digest.hash = agenda::hash_with(agenda.as_deref(), replies.hash_with(digest.hash));
             digest
         }))
+    }
+
+    fn into_portable(self: Box<Self>) -> Result<Option<Portable>, Damaged> {
+        Ok(Some(Portable::of(self)))
     }
 
     fn describe(&self) -> String {

@@ -415,6 +415,14 @@ pub trait Service: Send {
         None
     }
 
+    /// Returns the state for a dump, or `None` if it does not consist of objects.
+    ///
+    /// # Errors
+    /// [`Damaged`] if this program cannot read a part of it.
+    fn into_portable(self: Box<Self>) -> Result<Option<crate::dump::Portable>, Damaged> {
+        Ok(None)
+    }
+
     /// Returns the committed state in human-readable form, or an empty string if the service has no
     /// such form.
     fn describe(&self) -> String {

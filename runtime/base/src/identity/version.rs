@@ -24,6 +24,9 @@ pub const MIXED_MODELS_VERSION: u16 = 4;
 /// The version from which there are keyed servers.
 pub const KEYED_VERSION: u16 = 4;
 
+/// The version from which a server can be loaded from a dump.
+pub const LOAD_VERSION: u16 = 4;
+
 /// The earliest version that this release works with. Older data folders are converted to it.
 pub const VERSION_MIN: u16 = 3;
 /// The latest version that this release supports.

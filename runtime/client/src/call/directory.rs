@@ -191,6 +191,8 @@ pub enum DirectoryCall {
     Fence(Vec<ServerId>),
     /// Lets such a server serve again. From cluster version 4.
     Readmit(ServerId),
+    /// Makes loaded servers permanent, and gives them these names. From cluster version 4.
+    Publish(Vec<(ServerId, Option<String>)>),
 }
 
 impl DirectoryCall {
@@ -320,6 +322,7 @@ wire_enum!(DirectoryCall, 1, "directory call" {
     28 => Drained(server),
     29 => Fence(servers),
     30 => Readmit(server),
+    31 => Publish(servers),
 });
 
 wire_enum!(DirectoryReply, 1, "directory reply" {

@@ -400,6 +400,11 @@ impl Client {
         }
     }
 
+    /// Keeps the servers that this client has created from being deleted when it ends.
+    pub fn disown(&mut self) {
+        self.owned.clear();
+    }
+
     /// Registers a new host, optionally as the replacement for a lost one, and returns its id.
     ///
     /// # Errors

@@ -115,7 +115,7 @@ impl<'a> Captured<'a> {
     }
 
     fn lacks(&self, entry: &Entry) -> bool {
-        entry.properties().has_log && self.instant.report(entry.id).is_none()
+        entry.durable && entry.properties().has_log && self.instant.report(entry.id).is_none()
     }
 
     /// Returns an error if a server has a lock whose home is left out. Its block could never be finished.

@@ -52,18 +52,8 @@ pub(super) fn download<S: Sink>(
     wait: Option<Duration>,
     create: impl FnOnce(u128) -> Result<S, Failed>,
 ) -> Result<(S, usize), Failed> {
-    let access = Arc::new(cluster.access());
-    let connector = Connector::with_access(Vec::new(), Arc::clone(&access));
-    let hosts = Hosts {
-        contact: cluster,
-        access,
-        connector,
-        wait,
-    };
-    let (bytes, directory) = hosts
-        .copy(ServerId::DIRECTORY, &[])
-        .map_err(|why| Failed::new(format_args!("{why}. {RESCUE_ADVICE}")))?
-        .ok_or_else(|| Failed::new("the directory does not answer"))?;
+    let hosts = Hosts::of(cluster, wait);
+    let (bytes, directory) = hosts.directory()?;
     let servers = selection.among(&catalogue(&directory)?)?;
     check_health(cluster, &servers)?;
     let mut sink = create(hosts.configuration()?.cluster)?;
@@ -78,7 +68,14 @@ pub(super) fn download<S: Sink>(
     Ok((sink, copied))
 }
 
-fn catalogue(directory: &CertifiedBackup) -> Result<Catalogue, Failed> {
+/// Like `fetch::directory_of`, for a Byzantine cluster.
+pub(super) fn directory_of(cluster: &Contact) -> Result<(u128, Catalogue), Failed> {
+    let hosts = Hosts::of(cluster, None);
+    let (_, directory) = hosts.directory()?;
+    Ok((hosts.configuration()?.cluster, catalogue(&directory)?))
+}
+
+pub(super) fn catalogue(directory: &CertifiedBackup) -> Result<Catalogue, Failed> {
     let damaged = |error| Failed::new(format_args!("cannot read the directory: {error}"));
     Catalogue::from_bytes(&directory.state).map_err(damaged)
 }
@@ -90,7 +87,23 @@ struct Hosts<'a> {
     wait: Option<Duration>,
 }
 
-impl Hosts<'_> {
+impl<'a> Hosts<'a> {
+    fn of(contact: &'a Contact, wait: Option<Duration>) -> Self {
+        let access = Arc::new(contact.access());
+        Self {
+            contact,
+            connector: Connector::with_access(Vec::new(), Arc::clone(&access)),
+            access,
+            wait,
+        }
+    }
+
+    fn directory(&self) -> Result<(Part, CertifiedBackup), Failed> {
+        self.copy(ServerId::DIRECTORY, &[])
+            .map_err(|why| Failed::new(format_args!("{why}. {RESCUE_ADVICE}")))?
+            .ok_or_else(|| Failed::new("the directory does not answer"))
+    }
+
     fn configuration(&self) -> Result<Arc<Configuration>, Failed> {
         let known = self.access.configuration().map(|it| it.configuration);
         known.ok_or_else(|| Failed::new("the cluster has no configuration"))

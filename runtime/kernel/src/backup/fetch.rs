@@ -3,9 +3,10 @@
 
 use super::attempts::Captured;
 use super::file::BackupWriter;
-use super::hosts::Hosts;
+use super::hosts::{Hosts, catalogue};
 use super::manifest::Manifest;
 use super::{Failed, Selection, Sink, byzantine, counted, obstacles, print_remarks};
+use crate::directory::Catalogue;
 use cmsl_base::identity::{CAPTURE_VERSION, ServerId};
 use cmsl_client::blob::Coder;
 use cmsl_client::contact::Contact;
@@ -40,7 +41,7 @@ impl BackupOptions {
 pub(super) struct Downloaded<S> {
     pub sink: S,
     pub servers: usize,
-    manifest: Manifest,
+    pub manifest: Manifest,
 }
 
 impl Downloaded<BackupWriter> {
@@ -68,6 +69,15 @@ pub fn backup(
 ) -> Result<String, Failed> {
     let create = |id| BackupWriter::create(path, id, program.name);
     download(cluster, program.coder(), options, create)?.finish(path)
+}
+
+/// Returns the id of a running cluster, and its current directory.
+pub(crate) fn directory_of(cluster: &Contact) -> Result<(u128, Catalogue), Failed> {
+    if cluster.configuration.is_some() {
+        return byzantine::directory_of(cluster);
+    }
+    let mut hosts = Hosts::find(cluster, None)?;
+    Ok((hosts.cluster, catalogue(&hosts.directory()?)?))
 }
 
 /// Copies the directory and the selected servers to the sink that `create` returns for the id of the

@@ -173,6 +173,7 @@ pub(super) struct VerifiedBackup {
     file: File,
     /// The name of the program that was backed up.
     pub(super) program: String,
+    pub(super) cluster: u128,
     parts: Vec<Place>,
 }
 
@@ -213,6 +214,9 @@ impl VerifiedBackup {
             path: path.to_owned(),
             file,
             program,
+            cluster: Reader::new(&head[MAGIC.len()..])
+                .u128()
+                .map_err(|_| damaged())?,
             parts,
         })
     }

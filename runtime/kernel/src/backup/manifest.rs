@@ -109,6 +109,10 @@ impl Manifest {
         self.captured.contains_key(&server)
     }
 
+    pub fn has_open_method(&self, server: ServerId) -> bool {
+        matches!(self.captured.get(&server), Some(Some(_)))
+    }
+
     pub fn is_consistent(&self) -> bool {
         self.is_captured(ServerId::DIRECTORY) && self.flaws.is_empty()
     }

@@ -132,7 +132,7 @@ fn remove(data: &Path, is_new: bool) -> io::Result<()> {
     Ok(())
 }
 
-fn unreadable(server: ServerId) -> impl Fn(WireError) -> Failed {
+pub(super) fn unreadable(server: ServerId) -> impl Fn(WireError) -> Failed {
     move |error| {
         Failed::new(format_args!(
             "cannot read {server} from the backup: {error}"
@@ -141,7 +141,11 @@ fn unreadable(server: ServerId) -> impl Fn(WireError) -> Failed {
 }
 
 /// Reads the part of a server, in the form that its protocol restores.
-fn part_of(program: &Program, whole: &impl Source, entry: &Entry) -> Result<Part, Failed> {
+pub(super) fn part_of(
+    program: &Program,
+    whole: &dyn Source,
+    entry: &Entry,
+) -> Result<Part, Failed> {
     let (server, name) = (entry.id, &entry.class);
     let class = program
         .class(name)

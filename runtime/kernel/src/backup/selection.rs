@@ -14,14 +14,19 @@ pub struct Selection {
     pub only: Vec<String>,
     /// The servers to leave out of those.
     pub except: Vec<String>,
+    /// Whether the words also select servers that are not durable, and a partition stands for all.
+    pub is_for_dump: bool,
 }
 
 impl Selection {
     pub(super) fn among(&self, catalogue: &Catalogue) -> Result<Vec<Arc<Entry>>, Failed> {
-        let mut all = Vec::from_iter(catalogue.entries().filter(|it| it.durable).cloned());
+        let all = catalogue
+            .entries()
+            .filter(|it| it.durable || self.is_for_dump);
+        let mut all = Vec::from_iter(all.cloned());
         let (only, except) = (
-            matching(catalogue, &all, &self.only)?,
-            matching(catalogue, &all, &self.except)?,
+            self.matching(catalogue, &all, &self.only)?,
+            self.matching(catalogue, &all, &self.except)?,
         );
         all.retain(|it| (only.is_empty() || only.contains(&it.id)) && !except.contains(&it.id));
         if all.is_empty() && !except.is_empty() {
@@ -29,33 +34,39 @@ impl Selection {
         }
         Ok(all)
     }
-}
 
-/// A name selects all partitions of a keyed server, and a number only one.
-fn matching(
-    catalogue: &Catalogue,
-    all: &[Arc<Entry>],
-    words: &[String],
-) -> Result<BTreeSet<ServerId>, Failed> {
-    let mut servers = BTreeSet::new();
-    for word in words {
-        let mut found = Vec::from_iter(all.iter().filter(|it| it.name.as_ref() == Some(word)));
-        servers
-            .extend(catalogue.with_all_partitions(&Vec::from_iter(found.iter().map(|it| it.id))));
-        if found.is_empty() {
-            found.extend(
-                all.iter()
-                    .filter(|it| it.class == *word || word.parse() == Ok(it.id.0)),
+    /// A name selects all partitions of a keyed server, and a number only one.
+    fn matching(
+        &self,
+        catalogue: &Catalogue,
+        all: &[Arc<Entry>],
+        words: &[String],
+    ) -> Result<BTreeSet<ServerId>, Failed> {
+        let mut servers = BTreeSet::new();
+        for word in words {
+            let mut found = Vec::from_iter(all.iter().filter(|it| it.name.as_ref() == Some(word)));
+            servers.extend(
+                catalogue.with_all_partitions(&Vec::from_iter(found.iter().map(|it| it.id))),
             );
+            if found.is_empty() {
+                found.extend(
+                    all.iter()
+                        .filter(|it| it.class == *word || word.parse() == Ok(it.id.0)),
+                );
+            }
+            if found.is_empty() {
+                let kind = if self.is_for_dump { "" } else { "durable " };
+                return Err(Failed::new(format_args!(
+                    "there is no {kind}server with the name or class {word}"
+                )));
+            }
+            servers.extend(found.iter().map(|it| it.id));
         }
-        if found.is_empty() {
-            return Err(Failed::new(format_args!(
-                "there is no durable server with the name or class {word}"
-            )));
+        if self.is_for_dump {
+            servers.extend(catalogue.with_all_partitions(&Vec::from_iter(servers.iter().copied())));
         }
-        servers.extend(found.iter().map(|it| it.id));
+        Ok(servers)
     }
-    Ok(servers)
 }
 
 /// Describes each keyed server of which `entries` have only some partitions.

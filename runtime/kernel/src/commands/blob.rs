@@ -1,6 +1,5 @@
 //! `kernel blob`: stores, fetches, lists, removes and scrubs blobs from the shell.
 
-mod progress;
 mod syntax;
 mod transfer;
 
@@ -215,7 +214,7 @@ impl Store {
             layout: census.layout,
             coder: self.coder,
         };
-        let mut progress = progress::Progress::new(Some(census.bytes));
+        let mut progress = crate::admin::progress::Progress::new(Some(census.bytes));
         let (mut next, mut stripes) = (Some(StripeKey::default()), 0);
         let (mut damaged, mut incomplete, mut inconsistent, mut unreadable) = (0, 0, 0, 0);
         let mut broken = BTreeSet::new();

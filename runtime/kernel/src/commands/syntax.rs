@@ -74,7 +74,8 @@ pub(super) fn kernel() -> Command {
         .args(gateway::arguments())
         .arg(with_parent())
         .subcommands([init(), run(), invite(), join(), remove(), status()])
-        .subcommands([backup(), rescue(), verify(), restore(), delete(), probe()])
+        .subcommands([backup(), rescue(), verify(), restore()])
+        .subcommands([dump(), super::load::subcommand(), delete(), probe()])
         .subcommands([tolerance(), rebalance(), request_ids(), decide(), readmit()])
         .subcommands([keys(), rotate(), finalize()])
         .subcommand(super::tokens::subcommand())
@@ -188,8 +189,8 @@ pub(super) fn admin_command(name: &'static str, about: &'static str, forms: &[&s
 /// Defines a subcommand that finds its cluster through `--data` or `--cluster`.
 pub(super) fn cluster_command(name: &'static str, about: &'static str, form: &str) -> Command {
     let help = "Instead of --data, on another machine: the addresses of the hosts\n\
-                (ADDRESS,…). `backup`, `blob` and `compact` also take the file\n\
-                that `invite --client` wrote";
+                (ADDRESS,…). `backup`, `dump`, `blob` and `compact` also take\n\
+                the file that `invite --client` wrote";
     admin_command(name, about, &[form]).args([
         data(),
         option("cluster", "CLUSTER", help),
@@ -356,6 +357,26 @@ fn verify() -> Command {
     let file = Arg::new("FILE").help("The backup to check");
     cluster_command("verify", about, form)
         .arg(file.conflicts_with_all(["data", "cluster", "key", "wait"]))
+        .arg(wait())
+}
+
+fn dump() -> Command {
+    let about = "Write servers to standard output as JSON Lines, for `jq` or `load`";
+    let form = "BIN kernel dump SERVER... (--backup FILE |\n                       (--data FOLDER | --cluster CLUSTER | --key FILE) [--wait SECONDS])";
+    let servers = "The name or the number of a server, or a class for all its servers";
+    let backup = option(
+        "backup",
+        "FILE",
+        "Read this backup instead of a running cluster",
+    );
+    cluster_command("dump", about, form)
+        .arg(
+            Arg::new("SERVER")
+                .required(true)
+                .num_args(1..)
+                .help(servers),
+        )
+        .arg(backup.conflicts_with_all(["data", "cluster", "key", "wait"]))
         .arg(wait())
 }
 

@@ -15,6 +15,7 @@ use super::{Change, Directory};
 use cmsl_base::identity::{Configuration, PublicKey, ServerId, SignedConfiguration};
 use cmsl_base::wire::Wire;
 use cmsl_client::call::directory::{DirectoryCall, DirectoryReply, Holder, ListedKey};
+use cmsl_client::call::load::{INSTALL, LOAD};
 use cmsl_client::call::queued::DROP_TIMERS;
 use cmsl_client::call::{Call, REFUSE, RESET_CLOCK, ROLL_BACK, SET_REQUEST_IDS, SETTLE};
 use cmsl_protocol::Privilege;
@@ -55,7 +56,17 @@ pub(crate) fn privilege(server: ServerId, call: &[u8]) -> Privilege {
     let Ok(call) = Call::decode(call) else {
         return Privilege::Ordinary;
     };
-    if [RESET_CLOCK, ROLL_BACK, REFUSE, SET_REQUEST_IDS, DROP_TIMERS].contains(&call.method()) {
+    if [
+        RESET_CLOCK,
+        ROLL_BACK,
+        REFUSE,
+        SET_REQUEST_IDS,
+        DROP_TIMERS,
+        LOAD,
+        INSTALL,
+    ]
+    .contains(&call.method())
+    {
         return Privilege::Operator;
     }
     if server != ServerId::DIRECTORY || call.method() == SETTLE {
@@ -78,6 +89,7 @@ impl Directory {
         let changed = match call {
             DirectoryCall::Find { .. }
             | DirectoryCall::Delete(_)
+            | DirectoryCall::Publish(_)
             | DirectoryCall::Finalize(_)
             | DirectoryCall::Activate(_) => return None,
             DirectoryCall::Keys => {

@@ -9,6 +9,7 @@ use cmsl_client::blob::{COMMAND, Command};
 use cmsl_client::call::atomic::STEP;
 use cmsl_client::call::directory::DirectoryCall;
 use cmsl_client::call::keyed::{HAS_KEY, LIST_KEYS};
+use cmsl_client::call::load::{INSTALL, LOAD};
 use cmsl_client::call::queued::DROP_TIMERS;
 use cmsl_client::call::{
     Call, REFRESH, RESET_CLOCK, ROLL_BACK, SET_REQUEST_IDS, SETTLE, is_read_only,
@@ -84,8 +85,16 @@ impl Host {
                 asked().is_none_or(|call| call.is_allowed_for_programs())
             }
             (Rights::Calls, _) => !Call::decode(call).is_ok_and(|call| {
-                [RESET_CLOCK, ROLL_BACK, SET_REQUEST_IDS, DROP_TIMERS, STEP]
-                    .contains(&call.method())
+                [
+                    RESET_CLOCK,
+                    ROLL_BACK,
+                    SET_REQUEST_IDS,
+                    DROP_TIMERS,
+                    STEP,
+                    LOAD,
+                    INSTALL,
+                ]
+                .contains(&call.method())
             }),
             (Rights::Reads, ServerId::DIRECTORY) => {
                 asked().is_none_or(|call| matches!(call, DirectoryCall::Find { .. }))

@@ -264,7 +264,7 @@ impl Replica {
 
     pub(super) fn is_applied_in_background(&self, delta: &[u8]) -> bool {
         let waiting = self.state.work.iter().filter_map(reads);
-        delta.len() > DELTA_BYTES_MAX
+        (delta.len() > DELTA_BYTES_MAX || delta == cmsl_object::dump::INSTALLATION)
             && !self.state.is_loading
             && self.entry.id != ServerId::DIRECTORY
             && waiting.map(|(bytes, _)| bytes).sum::<usize>() <= BACKLOG_BYTES_MAX

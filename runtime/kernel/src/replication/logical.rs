@@ -255,6 +255,10 @@ impl Policy for Record {
         Ok(backup.to_bytes().into())
     }
 
+    fn has_calls_after_state(&self, backup: &Part) -> bool {
+        Backup::read(backup).is_ok_and(|it| it.has_calls())
+    }
+
     fn state_in(&self, backup: &Part) -> Result<Part, WireError> {
         Ok(Backup::read(backup)?.snapshot.state)
     }

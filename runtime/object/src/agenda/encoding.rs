@@ -84,6 +84,7 @@ impl Wire for Change {
                 to.str(&deletion.name);
             }
             Self::Block(change) => tagged!(to, 17, change),
+            Self::Load(change) => tagged!(to, 18, change),
         }
     }
 
@@ -121,6 +122,7 @@ impl Wire for Change {
                 Self::DeleteKey(Arc::new(deletion))
             }
             17 => Self::Block(from.value()?),
+            18 => Self::Load(from.value()?),
             _ => return Err(WireError::BadValue("an unknown change of an agenda")),
         })
     }
@@ -160,14 +162,14 @@ impl Agenda {
         let notes =
             (*self.notes != Notes::default()).then(|| Change::Notes(Arc::clone(&self.notes)));
         let entries = self.timers.len() + self.waiting.len() + self.outcomes_by_age.len();
-        let blocks = self.block_changes();
-        to.length(blocks.len() + entries + self.key_backlogs.len() + usize::from(notes.is_some()));
+        let others = [self.block_changes(), self.load_changes()].concat();
+        to.length(others.len() + entries + self.key_backlogs.len() + usize::from(notes.is_some()));
         let backlogs = self.key_backlogs.keys();
         let backlogs = backlogs.map(|(hash, _)| Change::Backlog(Queue(Some(*hash)), true));
         let timers = self.timers.values().cloned().map(Change::Set);
         let waiting = self.waiting.values().cloned().map(Change::Queue);
         let outcomes = self.outcomes_by_age.values().cloned().map(Change::Finish);
-        (blocks.into_iter())
+        (others.into_iter())
             .chain(timers)
             .chain(waiting)
             .chain(outcomes)

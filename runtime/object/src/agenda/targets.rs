@@ -10,8 +10,8 @@ use cmsl_client::call::{method, read_only};
 /// for each possible number of arguments.
 #[derive(Clone, Copy, Debug)]
 pub struct CallTarget {
-    signature: &'static str,
-    number: u64,
+    pub(crate) signature: &'static str,
+    pub(crate) number: u64,
     pub(crate) parameters: &'static [&'static str],
     is_public: bool,
 }

@@ -41,6 +41,30 @@ impl Pending {
     }
 }
 
+/// Checks a timer from a dump. With it, its server has `count` timers whose calls take `bytes`.
+pub(crate) fn check_timer(timer: &Entry, count: usize, bytes: usize) -> Result<(), String> {
+    if timer.delay < 0 || (timer.period != 0 && timer.period < PERIOD_MIN) {
+        return Err("a delay cannot be negative, and a period must be at least 0.001s".to_owned());
+    }
+    check_limits(timer.bytes.len(), count, bytes)
+}
+
+fn check_limits(call_bytes: usize, count: usize, bytes: usize) -> Result<(), String> {
+    if call_bytes > CALL_BYTES_MAX {
+        return Err(format!(
+            "the arguments of a timer can have {} KiB, not more",
+            CALL_BYTES_MAX >> 10
+        ));
+    }
+    if count > TIMERS_MAX || bytes > TIMER_BYTES_MAX {
+        let mebibytes = TIMER_BYTES_MAX >> 20;
+        return Err(format!(
+            "a server can have {TIMERS_MAX} timers with {mebibytes} MiB of arguments, not more"
+        ));
+    }
+    Ok(())
+}
+
 /// `after (delay) method (arguments)`
 ///
 /// # Errors
@@ -131,19 +155,8 @@ fn set(
     cx: &mut Context,
 ) -> Outcome<Timer> {
     let due = cx.now().0.saturating_add(delay);
-    if call.len() > CALL_BYTES_MAX {
-        let why = format!(
-            "the arguments of a timer can have {} KiB, not more",
-            CALL_BYTES_MAX >> 10
-        );
-        return Err(Raised::resource_exhausted(why));
-    }
     let pending = &mut cx.timers;
-    if pending.count >= TIMERS_MAX || pending.bytes + call.len() > TIMER_BYTES_MAX {
-        let mebibytes = TIMER_BYTES_MAX >> 20;
-        let why = format!(
-            "a server can have {TIMERS_MAX} timers with {mebibytes} MiB of arguments, not more"
-        );
+    if let Err(why) = check_limits(call.len(), pending.count + 1, pending.bytes + call.len()) {
         return Err(Raised::resource_exhausted(why));
     }
     limits::make(CHANGE_BYTES + call.len());

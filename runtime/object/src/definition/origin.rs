@@ -22,6 +22,14 @@ impl ClassInfo {
         let now = present.attributes.get(place)?;
         Some(format!("{}::{}", now.class, now.name))
     }
+
+    /// Finds the attribute that takes the values of one named `attribute` or `class::attribute`.
+    pub(crate) fn place_of(&self, name: &str) -> Place {
+        let (class, name) = name.rsplit_once("::").unwrap_or((self.stored_name(), name));
+        let is = "";
+        let found = places(&present(self), &[Declared { class, name, is }]);
+        found.first().copied().unwrap_or(Place::Unknown)
+    }
 }
 
 /// Collects the attributes, former attribute names and inheritance chain of a class of this
@@ -67,7 +75,7 @@ pub(super) fn text<'a>(name: &'a str, attributes: impl Iterator<Item = Declared<
 }
 
 /// Parses the attribute lines of the definition of class `name`.
-pub(super) fn stored<'a>(name: &'a str, lines: impl Iterator<Item = &'a str>) -> Vec<Declared<'a>> {
+pub(crate) fn stored<'a>(name: &'a str, lines: impl Iterator<Item = &'a str>) -> Vec<Declared<'a>> {
     let mut class = name;
     let mut stored = Vec::new();
     for line in lines {

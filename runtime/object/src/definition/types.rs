@@ -17,6 +17,11 @@ pub(super) fn start(was: &str, is: &str) -> Option<Vec<u8>> {
     Some(to.into_bytes())
 }
 
+/// Appends the value that an added attribute of this type has in stored objects.
+pub(crate) fn default_value(ty: &Type, to: &mut Writer) {
+    start_of(ty, ty, to);
+}
+
 fn start_of(was: &Type, is: &Type, to: &mut Writer) {
     match (was, is) {
         (Type::Enumeration(was), Type::Enumeration(is)) => {

@@ -261,7 +261,7 @@ impl<'h> Decoder<'h> {
                 let name = self.reader.varint()?;
                 let handle = match self.copies {
                     Some(_) => self.resolve_copy(name, table)?,
-                    None => self.resolve_id(name, table)?,
+                    None => self.resolve_id(self.heap.renumbered(name), table)?,
                 };
                 Ok(handle.map_or_else(Ref::null, Ref::local))
             }
@@ -336,7 +336,7 @@ impl<'h> Decoder<'h> {
             self.store(handle, object)?;
         }
         while self.copies.is_none() && self.reader.remaining() > 0 {
-            let id = self.reader.varint()?;
+            let id = self.heap.renumbered(self.reader.varint()?);
             let handle = self.heap.object_with_id(id);
             let is_pending = match handle {
                 Some(handle) => self.pending_objects > 0 && self.heap.object(handle).is_none(),
@@ -403,6 +403,8 @@ impl<'h> Decoder<'h> {
     pub(crate) fn changed_class(&mut self) -> Result<(), Damaged> {
         let text = self.reader.str()?;
         let changed = self.definitions().read_changed(text);
+        // In a merge, an earlier delta may have given the new attributes their values.
+        let changed = changed.filter(|_| self.heap.renumbering.is_none());
         changed.map_or(Ok(()), |changed| self.reset_class_attributes(&changed))
     }
 

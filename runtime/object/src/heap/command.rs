@@ -21,8 +21,8 @@ use std::mem::{replace, take};
 /// First byte of a delta or snapshot that carries class definitions.
 pub(crate) const DEFINED: u8 = 0;
 pub(super) const EDIT: u8 = 1;
-pub(super) const ROOT: u8 = 2;
-pub(super) const CLASS: u8 = 3;
+pub(crate) const ROOT: u8 = 2;
+pub(crate) const CLASS: u8 = 3;
 
 /// The undo record of one uncommitted command.
 pub(super) struct Undo {

@@ -1,5 +1,6 @@
 //! Runs one method as a transaction: it either completes and produces a delta, or changes nothing.
 
+use super::loading::NOT_LOADED;
 use super::{Caller, Replica};
 use crate::agenda::Pending;
 use crate::agenda::targets::Resolved;
@@ -150,6 +151,10 @@ impl Replica {
                 return Err(misread(why));
             }
             Some(root) => self.serve(root, call, caller),
+            None if self.is_staging() => {
+                self.refuse(NOT_LOADED);
+                return Err(misread(NOT_LOADED));
+            }
             None if call.number == PARTITION => return self.found_partition(whole),
             None => {
                 let object = self.construct(&call);

@@ -9,7 +9,8 @@ pub(crate) mod ticks;
 
 use super::{Caller, Replica};
 use crate::agenda::{
-    Activity, Change, Entry, Queue, WAITING_BYTES_MAX, WAITING_MAX, prefix_changes, targets,
+    Activity, Change, Entry, LoadChange, Queue, WAITING_BYTES_MAX, WAITING_MAX, prefix_changes,
+    targets,
 };
 use crate::call::{Call, exhausted};
 use crate::limits::{ABANDONED, is_interrupted};
@@ -120,6 +121,11 @@ impl Replica {
         }
         let abandoned = self.abandoned.take();
         let is_tick = number == Some(TICK);
+        // `kernel load` may have died just before it started the timers.
+        let is_held = self.agendas.live().is_some_and(|it| it.is_held());
+        if is_held && !is_tick && !number.is_none_or(is_read_only) {
+            self.agendas.change(Change::Load(LoadChange::Start));
+        }
         let mut changed = None;
         let mut execution = match number {
             _ if let Some(begun) = &abandoned => self.give_up(is_tick, begun, environment),

@@ -48,6 +48,11 @@ impl Backup {
         LogIndex(self.snapshot.log_index().0 + self.commands.len() as u64)
     }
 
+    /// Whether calls follow the snapshot.
+    pub fn has_calls(&self) -> bool {
+        self.commands.iter().any(|it| !it.requests.is_empty())
+    }
+
     /// Whether a replica with this build can execute the commands after the snapshot.
     pub fn suits(&self, build: u64) -> bool {
         let mut commands = self.commands.iter();

@@ -1,7 +1,7 @@
 //! `kernel blob put` and `get`. Further threads let the work on the file overlap with the network.
 
-use super::progress::Progress;
 use super::{CommandError, Store};
+use crate::admin::progress::Progress;
 use cmsl_base::thread;
 use cmsl_base::wire::Part;
 use cmsl_client::blob::{Command, Edit, Failure, Layout, Query, Reply, STREAM_READ_BYTES};

@@ -10,29 +10,47 @@ const WIDTH: usize = 24;
 const INTERVAL: Duration = Duration::from_millis(100);
 
 /// The progress of a transfer. Dropping it erases the bar.
-pub(super) struct Progress {
+pub(crate) struct Progress {
+    /// Precedes the bar. It is empty, or ends with a space.
+    label: String,
     total: Option<u64>,
     done: u64,
+    is_shown: bool,
     started: Instant,
     drawn: Option<Instant>,
 }
 
 impl Progress {
-    pub(super) fn new(total: Option<u64>) -> Self {
+    pub(crate) fn new(total: Option<u64>) -> Self {
         Self {
+            label: String::new(),
             total,
             done: 0,
+            is_shown: stderr().is_terminal(),
             started: Instant::now(),
             drawn: None,
         }
     }
 
-    pub(super) fn add(&mut self, bytes: usize) {
+    /// Like `new`, for one of several phases.
+    pub(crate) fn labelled(phase: &str, total: Option<u64>) -> Self {
+        let mut progress = Self::new(total);
+        progress.label = format!("{phase} ");
+        progress
+    }
+
+    /// Like `add`, with the new total.
+    pub(crate) fn advance_to(&mut self, bytes: u64) {
+        self.add(bytes.saturating_sub(self.done) as usize);
+    }
+
+    pub(crate) fn add(&mut self, bytes: usize) {
         self.done += bytes as u64;
-        if self.drawn.unwrap_or(self.started).elapsed() >= INTERVAL && stderr().is_terminal() {
+        if self.is_shown && self.drawn.unwrap_or(self.started).elapsed() >= INTERVAL {
             let _ = write!(
                 stderr(),
-                "\r{}\x1b[K",
+                "\r{}{}\x1b[K",
+                self.label,
                 line(self.done, self.total, self.started.elapsed())
             );
             self.drawn = Some(Instant::now());
