@@ -42,6 +42,7 @@ mod control;
 mod definition;
 mod describe;
 pub mod disposal;
+pub mod dump;
 mod exception;
 mod external;
 mod graph;

@@ -216,6 +216,14 @@ fn kernel(program: &'static Program, arguments: &[String]) -> i32 {
             "kernel verify",
             backup::verify_cluster(program, &cluster, wait).map(line),
         ),
+        Command::Dump(servers, source) => {
+            let dumped = backup::dump(program, servers, &source);
+            finish("kernel dump", dumped.map(|()| 0))
+        }
+        Command::Load(options, cluster) => {
+            let summary = commands::load(program, cluster, options);
+            finish("kernel load", summary.map(line))
+        }
         Command::Delete(server, cluster, confirmation) => {
             let summary = commands::delete(&cluster, &server, confirmation);
             finish("kernel delete", summary.map(line))
