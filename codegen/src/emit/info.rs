@@ -9,7 +9,7 @@ use quote::quote;
 
 use super::Emitter;
 use super::literal::{number, string};
-use crate::ir::{Body, ClassId, ClassKind};
+use crate::ir::{Body, CallTarget, ClassId, ClassKind};
 
 impl Emitter<'_> {
     /// Generates the expression that builds the `ClassInfo`. Empty lists are omitted.
@@ -37,7 +37,7 @@ impl Emitter<'_> {
             let (hash, text) = (number(hash), string(&condition.text));
             quote!((#hash, #text))
         });
-        let lists: [(&str, Vec<TokenStream>); 12] = [
+        let lists: [(&str, Vec<TokenStream>); 14] = [
             ("with", attributes.collect()),
             ("formerly", former.collect()),
             ("renamed", self.former_names(id)),
@@ -48,6 +48,8 @@ impl Emitter<'_> {
             ("with_calls", self.call_names(id)),
             ("with_waiting", self.waiting_calls(id)),
             ("with_targets", self.call_targets(id)),
+            ("with_constructors", self.key_constructors(id)),
+            ("with_enumerations", self.enumerated_parameters(id)),
             ("with_callees", self.callees(id)),
             (
                 "with_host_functions",
@@ -66,7 +68,10 @@ impl Emitter<'_> {
         let exemption = class
             .waits_for_no_lock
             .then(|| quote!(.waiting_for_no_lock()));
-        quote!(ClassInfo::of::<Self>(#source)#table #lists #(.without_keys(#obstacle))* #exemption)
+        let check = self
+            .has_invariants(class)
+            .then(|| quote!(.checked_by(|object| object.check(Self::check_invariants))));
+        quote!(ClassInfo::of::<Self>(#source)#table #lists #check #(.without_keys(#obstacle))* #exemption)
     }
 
     /// Returns the former names of a class, declared with `was`, as string literals.
@@ -95,6 +100,43 @@ impl Emitter<'_> {
             entry(&declared.name, declared.class, self.method_call(method))
         });
         constructors.chain(methods).collect()
+    }
+
+    /// Returns the constructors that a keyed server can store, whose arguments a dump shows.
+    fn key_constructors(&self, id: ClassId) -> Vec<TokenStream> {
+        let class = self.program.class(id);
+        let is_predefined = class.is_blob_store || class.is_turns;
+        if class.kind != ClassKind::Server || is_predefined || class.key_obstacle.is_some() {
+            return Vec::new();
+        }
+        let entry = |&made| {
+            let signature = string(&self.constructor_signature(made));
+            let parameters = self.program.parameters_of(CallTarget::Constructor(made));
+            let names = parameters.map(|(name, _)| string(name));
+            quote!(cmsl_runtime::object::CallTarget::public(#signature, &[#(#names),*]))
+        };
+        class.constructors.iter().map(entry).collect()
+    }
+
+    /// Returns the parameter types of stored calls that contain enumerations, without and with their values.
+    fn enumerated_parameters(&self, id: ClassId) -> Vec<TokenStream> {
+        let (program, class) = (self.program, self.program.class(id));
+        if class.kind != ClassKind::Server {
+            return Vec::new();
+        }
+        let methods = program.stored_targets(id).into_iter();
+        let methods = methods.map(|it| CallTarget::Method(it.method));
+        let constructors = class.constructors.iter().copied();
+        let targets = methods.chain(constructors.map(CallTarget::Constructor));
+        let parameters = targets.flat_map(|target| program.parameters_of(target));
+        let types =
+            parameters.map(|(_, ty)| (program.called_type(ty), program.stored_type(ty, None)));
+        let pair = |(called, stored): (String, String)| {
+            let (called, stored) = (string(&called), string(&stored));
+            quote!((#called, #stored))
+        };
+        let types = BTreeSet::from_iter(types.filter(|(called, stored)| called != stored));
+        types.into_iter().map(pair).collect()
     }
 
     /// Returns the call numbers of the methods that a server of this class may call on other servers.
