@@ -12,6 +12,7 @@ mod clocks;
 mod compiled;
 mod damage;
 mod disks;
+mod dump;
 mod faults;
 mod garbage;
 mod greedy;
