@@ -103,9 +103,12 @@ fn a_running_client_finds_its_methods_by_name() {
         let said = String::from_utf8(ended.stderr).unwrap();
         match expected {
             Some(expected) => assert!(rest.ends_with(expected), "{rest}\n{said}"),
-            // The error must not point at a line of the host's source code.
+            // The error points at the client's call, and at no line of the host's source code.
             None => assert!(
-                rest.is_empty() && said.contains("has no such method") && !said.contains(".cmsl:"),
+                rest.is_empty()
+                    && said.contains("has no such method")
+                    && said.matches(".cmsl:").count() == 1
+                    && said.contains("first/bank.cmsl:"),
                 "{rest}\n{said}"
             ),
         }

@@ -366,7 +366,7 @@ pub fn effects(injected: &[InjectedFault]) -> SortedMap<&'static str, (usize, us
 }
 
 /// Prefixes of the lines in a `.faults` file that describe the run's settings.
-const SETTINGS: [&str; 9] = [
+const SETTINGS: [&str; 10] = [
     "program:",
     "seed:",
     "hosts:",
@@ -376,6 +376,7 @@ const SETTINGS: [&str; 9] = [
     "liars:",
     "outside:",
     "argument:",
+    "test:",
 ];
 
 impl Faults {

@@ -88,7 +88,7 @@ fn completion_offers_server_properties() {
     assert_eq!(with("server "), ["class", "counter"]);
     let any = with("server counter (1) ");
     assert!(
-        any.contains(&"replicas".to_owned()) && any.len() == 12,
+        any.contains(&"replicas".to_owned()) && any.len() == 13,
         "{any:?}"
     );
     let rest = with("server counter (1) tolerance (1) m");

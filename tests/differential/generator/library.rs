@@ -131,6 +131,11 @@ impl Generator {
                 add(of, "first ()");
                 add(of, "last ()");
                 add(&Ty::List(of.clone()), "elements ()");
+                let other = self.variable(&found.ty).unwrap_or(found.name.clone());
+                add(&Ty::Boolean, &format!("is_subset_of ({other})"));
+                for name in ["union", "intersection", "difference"] {
+                    add(&found.ty, &format!("{name} ({other})"));
+                }
             }
             Ty::Bag(of) => add(&Ty::Int, &format!("count ({})", self.expr(of, depth))),
             Ty::Map(key, of) => {
@@ -159,6 +164,12 @@ impl Generator {
         let choices = match &found.ty {
             Ty::List(of) if of.is_simple() => vec![
                 format!("{name}.sort ();"),
+                format!("if (length ({name}) > 0) {name}.append ({name}.pop_first ());"),
+                format!("if (length ({name}) > 1) {name}[length ({name}) - 2] = {name}.pop ();"),
+                format!(
+                    "if (length ({name}) > 1) {name} = {name} + {name}.take ({name}.pop () == {name}.pop () ? 0 : 1);"
+                ),
+                format!("if (length ({name}) < 4) {name} += {name};"),
                 format!("{name}.sort_by (x => length (to_string (x)), x => x);"),
                 format!("{name}.remove_value ({});", self.expr(of, 1)),
             ],

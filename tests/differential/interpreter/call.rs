@@ -151,6 +151,9 @@ impl<'a> Interpreter<'a> {
         span: Span,
     ) -> Step<Value> {
         let ty = self.ty_of(object, frame);
+        if matches!((&ty, name), (Ty::List(_), "pop" | "pop_first")) {
+            return self.pop(object, name == "pop", frame, span);
+        }
         let Ty::Class(class) = ty else {
             let value = self.eval(object, frame)?;
             let values = self.values(arguments, frame)?;

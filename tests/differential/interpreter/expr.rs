@@ -298,6 +298,7 @@ impl<'a> Interpreter<'a> {
             (Value::Text(a), Value::Text(b)) => self.made(&format!("{a}{b}"), span),
             (Value::Text(a), Value::Char(b)) => self.made(&format!("{a}{b}"), span),
             (Value::Char(a), Value::Text(b)) => self.made(&format!("{a}{b}"), span),
+            (Value::List(a), Value::List(b)) => Ok(Value::List([&a[..], &b[..]].concat().into())),
             (Value::Decimal(a), Value::Decimal(b)) => match a.compute(op, *b) {
                 Some(result) => Ok(Value::Decimal(result)),
                 None => abandon("inexact arithmetic on decimals"),

@@ -50,6 +50,30 @@ impl<'a> Interpreter<'a> {
         }
     }
 
+    /// Removes and returns the last or the first element of a list.
+    pub(super) fn pop(
+        &mut self,
+        object: &'a Expr,
+        is_last: bool,
+        frame: &mut Frame<'a>,
+        span: Span,
+    ) -> Step<Value> {
+        let place = self.place(object, frame)?;
+        let Value::List(all) = self.read(&place, frame, span)? else {
+            return abandon("`pop` of a value that is not a list");
+        };
+        let split = if is_last {
+            all.split_last()
+        } else {
+            all.split_first()
+        };
+        let Some((element, rest)) = split else {
+            return Err(self.raise("no_such_element", "", span));
+        };
+        self.write(&place, list(rest.to_vec()), frame, span)?;
+        Ok(element.clone())
+    }
+
     fn sorted_by(
         &mut self,
         all: &Value,
@@ -133,6 +157,7 @@ impl<'a> Interpreter<'a> {
         arguments: &[Value],
         span: Span,
     ) -> Step<Value> {
+        let has = |all: &[Value], one: &Value| all.iter().any(|known| known.equals(one));
         Ok(match (name, arguments) {
             ("is_empty", []) => Value::Boolean(all.is_empty()),
             ("first" | "last", []) => match if name == "first" {
@@ -143,7 +168,7 @@ impl<'a> Interpreter<'a> {
                 Some(value) => value.clone(),
                 None => return Err(self.raise("no_such_element", "", span)),
             },
-            ("contains", [one]) => Value::Boolean(all.iter().any(|known| known.equals(one))),
+            ("contains", [one]) => Value::Boolean(has(all, one)),
             ("count", [one]) => {
                 Value::int(all.iter().filter(|known| known.equals(one)).count() as i128)
             }
@@ -152,6 +177,22 @@ impl<'a> Interpreter<'a> {
                     .position(|known| known.equals(one))
                     .map_or(-1, |at| at as i128),
             ),
+            ("is_subset_of", [Value::Set(other)]) => {
+                Value::Boolean(all.iter().all(|one| has(other, one)))
+            }
+            ("intersection" | "difference", [Value::Set(other)]) => {
+                let is_kept = |one: &&Value| has(other, one) == (name == "intersection");
+                Value::Set(Rc::new(all.iter().filter(is_kept).cloned().collect()))
+            }
+            ("union", [Value::Set(other)]) => {
+                let mut union = Value::Set(Rc::new(all.to_vec()));
+                for one in other.chunks(1) {
+                    if let Some(Change::Done(after)) = collection::change(&union, "insert", one) {
+                        union = after;
+                    }
+                }
+                union
+            }
             ("elements", []) => list(all.to_vec()),
             ("take", [Value::Integer(_, count @ 0..)]) => {
                 list(all.iter().take(*count as usize).cloned())

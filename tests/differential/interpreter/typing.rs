@@ -194,7 +194,8 @@ fn of_literal(literal: &Literal, sign: i128) -> Ty {
 
 fn of_value_method(ty: &Ty, name: &str) -> Ty {
     match (ty, name) {
-        (_, "contains" | "starts_with" | "ends_with" | "is_empty") | (Ty::Char, _) => Ty::Boolean,
+        (_, "contains" | "starts_with" | "ends_with" | "is_empty" | "is_subset_of")
+        | (Ty::Char, _) => Ty::Boolean,
         (_, "find" | "index_of" | "last_index_of" | "count") => INT,
         (_, "join") => Ty::Text,
         (_, "elements") => Ty::List(Rc::new(ty.element())),
@@ -204,7 +205,7 @@ fn of_value_method(ty: &Ty, name: &str) -> Ty {
         (Ty::Keyed(_), _) => Ty::List(Rc::new(Ty::Text)),
         (Ty::Map(key, _), "keys") => Ty::List(key.clone()),
         (Ty::Map(_, value), "values") => Ty::List(value.clone()),
-        (ty, "get" | "first" | "last") => ty.element(),
+        (ty, "get" | "first" | "last" | "pop" | "pop_first") => ty.element(),
         _ => ty.clone(),
     }
 }

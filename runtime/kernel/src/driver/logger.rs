@@ -91,9 +91,12 @@ impl Logger {
     }
 }
 
+/// The host's logger, the server and the call of a job.
+type Running = (Arc<Logger>, Arc<Entry>, RequestId);
+
 thread_local! {
-    /// The host's logger, the server and the call of the job that this thread is running.
-    static RUNNING: RefCell<Option<(Arc<Logger>, Arc<Entry>, RequestId)>> = const { RefCell::new(None) };
+    /// The job that this thread is running.
+    static RUNNING: RefCell<Option<Running>> = const { RefCell::new(None) };
 }
 
 fn write_for_running_job(line: &Line<'_>) {

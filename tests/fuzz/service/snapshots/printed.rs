@@ -77,7 +77,7 @@ mod service {
             radius: f64,
             cx: &mut Context,
         ) -> Outcome<()> {
-            Part::construct(&this.upcast::<Part>(), name.clone(), cx)?;
+            Part::construct(&this.upcast::<Part>(), name.clone(), cx).traced()?;
             this.set(Wheel::RADIUS, radius, cx)?;
             Ok(())
         }
@@ -183,9 +183,9 @@ mod service {
             cx: &mut Context,
         ) -> Outcome<()> {
             if this.read(cx)?.parts.length() >= this.read(cx)?.limit {
-                return Err(throw(&Full::new(this.read(cx)?.limit, cx)?, cx));
+                return Err(throw(&Full::new(this.read(cx)?.limit, cx).traced()?, cx));
             }
-            let p = Wheel::new(name.clone(), radius, cx)?.upcast::<Part>();
+            let p = Wheel::new(name.clone(), radius, cx).traced()?.upcast::<Part>();
             if this.read(cx)?.parts.length() > 0 {
                 p.set(Part::NEXT, this.read(cx)?.parts.at(0_i64)?, cx)?;
                 {
@@ -273,9 +273,10 @@ mod service {
     }
 
     pub fn program_main(cx: &mut Context) -> Outcome<()> {
-        let s = start_server::<Store, _>(Store::CALL_NEW, (Text::literal("a"), 3), ServerOptions::default(), cx)?;
-        Store::add(&s.one()?, Text::literal("b"), 1.5, cx)?;
-        println(format!("{}", show(&Store::all(&s.one()?, cx)?.length())), cx);
+        let s = start_server::<Store, _>(Store::CALL_NEW, (Text::literal("a"), 3), ServerOptions::default(), cx)
+            .traced()?;
+        Store::add(&s.one()?, Text::literal("b"), 1.5, cx).traced()?;
+        println(format!("{}", show(&Store::all(&s.one()?, cx).traced()?.length())), cx);
         Ok(())
     }
 }
@@ -580,7 +581,16 @@ mod tables {
                         cmsl_runtime::object::CallTarget::public("list<string> all()", &[]),
                         cmsl_runtime::object::CallTarget::public("store self()", &[]),
                     ],
-                );
+                )
+                .with_constructors(
+                    &[
+                        cmsl_runtime::object::CallTarget::public(
+                            "store(string, int)",
+                            &["title", "limit"],
+                        ),
+                    ],
+                )
+                .with_enumerations(&[("kind", "kind {small, large, huge}")]);
 
             fn attributes<'a>(&'a self, each: &mut dyn FnMut(&'a dyn Attribute)) {
                 each(&self.title);
@@ -921,7 +931,6 @@ mod positions {
 
     pub const POSITIONS: &[cmsl_runtime::object::Positions] = &[
         cmsl_runtime::object::Positions {
-            functions: &[],
             origin: file!(),
             file: None,
             lines: &[
@@ -962,19 +971,42 @@ mod positions {
                 (267, "tests/fuzz/service/service.cmsl:77:9"),
                 (271, "tests/fuzz/service/service.cmsl:80:21"),
                 (276, "tests/fuzz/service/service.cmsl:107:11"),
-                (277, "tests/fuzz/service/service.cmsl:108:5"),
-                (278, "tests/fuzz/service/service.cmsl:109:5"),
-                (281, ""),
-                (311, "tests/fuzz/service/service.cmsl:33:10"),
-                (318, "tests/fuzz/service/service.cmsl:44:10"),
-                (332, "tests/fuzz/service/service.cmsl:50:10"),
-                (346, "tests/fuzz/service/service.cmsl:57:10"),
-                (363, "tests/fuzz/service/service.cmsl:64:10"),
-                (370, "tests/fuzz/service/service.cmsl:74:18"),
-                (377, "tests/fuzz/service/service.cmsl:80:11"),
-                (383, ""),
-                (750, "tests/fuzz/service/service.cmsl:26:14"),
-                (840, ""),
+                (278, "tests/fuzz/service/service.cmsl:108:5"),
+                (279, "tests/fuzz/service/service.cmsl:109:5"),
+                (282, ""),
+                (312, "tests/fuzz/service/service.cmsl:33:10"),
+                (319, "tests/fuzz/service/service.cmsl:44:10"),
+                (333, "tests/fuzz/service/service.cmsl:50:10"),
+                (347, "tests/fuzz/service/service.cmsl:57:10"),
+                (364, "tests/fuzz/service/service.cmsl:64:10"),
+                (371, "tests/fuzz/service/service.cmsl:74:18"),
+                (378, "tests/fuzz/service/service.cmsl:80:11"),
+                (384, ""),
+                (760, "tests/fuzz/service/service.cmsl:26:14"),
+                (850, ""),
+            ],
+            functions: &[
+                (45, "the constructor of part"),
+                (80, "the constructor of wheel"),
+                (102, "the constructor of full"),
+                (174, "the constructor of store"),
+                (185, "store::add"),
+                (206, "store::take"),
+                (219, "store::note"),
+                (234, "store::times"),
+                (252, "store::values"),
+                (262, "store::all"),
+                (271, "store::self"),
+                (276, "main"),
+                (282, ""),
+                (312, "store::add"),
+                (319, "store::take"),
+                (333, "store::note"),
+                (347, "store::times"),
+                (364, "store::values"),
+                (371, "store::all"),
+                (378, "store::self"),
+                (384, ""),
             ],
         },
     ];
