@@ -206,7 +206,7 @@ fn bad_line_is_named_and_nothing_is_loaded() {
         ("\"nowhere\":\"\"", "\"nowhere\":\"host9\""),
         ("[\"a\",\"b\"]", "[\"a\",\"a\"]"),
         ("{\"1.0\":1}", "{\"1.0\":1,\"1.00\":2}"),
-        ("[0,5,0]", "[0,5]"),
+        ("[0,5,0]", "[0,5,0,0]"),
         ("[\"low\",\"high\"]", "[\"low\",7]"),
         ("\"myself\":{\"@ref\":1}", "\"myself\":{\"@ref\":99}"),
         ("\"myself\":{\"@ref\":1}", "\"myself\":{\"@ref\":2}"),
@@ -230,7 +230,8 @@ fn bad_line_is_named_and_nothing_is_loaded() {
     ] {
         let why = site.refusal(replaced(&dump, old, new), "--name copy --start-timers");
         let why = why.lines().next().unwrap();
-        report += &format!("{old:?} to {new:?}\n    {why}\n").replace("\\\"", "\"");
+        let [old, new] = [old, new].map(|it| it.replace('\n', "\\n"));
+        report += &format!("`{old}` to `{new}`\n    {why}\n");
     }
     insta::assert_snapshot!(report);
     assert!(
@@ -253,7 +254,7 @@ fn bad_line_is_named_and_nothing_is_loaded() {
     );
     let warnings = site.load(edited, "--name smaller").expect_status(0).stderr;
     assert!(
-        warnings.contains("`zoo::yes` is missing, first in line 3"),
+        warnings.contains("`zoo::yes` is missing or too short, first in line 3"),
         "{warnings}"
     );
     assert!(
@@ -471,6 +472,26 @@ fn dump_has_all_or_nothing_of_each_atomic_block() {
     }
     site.says("stop");
     clients.into_iter().for_each(|it| drop(output_of(it)));
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn state_that_does_not_fit_in_memory_is_refused() {
+    let mut site = Site(CompiledCluster::prepare(1), PROGRAM.clone());
+    let mut host = site.0.command(0, &PROGRAM);
+    site.0.spawn(0, host.args(["--memory-mib", "100"]));
+    site.0.wait_until_listening(0);
+    site.says("single");
+    let text = format!("\"text\":\"{}\"", "x".repeat(20 << 20));
+    let why = site.refusal(
+        replaced(&site.dump("zoo"), "\"text\":\"\"", &text),
+        "--name large",
+    );
+    assert!(
+        why.contains("of memory, but host host1 can spare only"),
+        "{why}"
+    );
+    assert_eq!(site.says("size zoo"), "0");
 }
 
 #[test]

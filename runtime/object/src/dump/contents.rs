@@ -246,7 +246,7 @@ impl Contents {
         for (&(class, place), line) in scope.missing.iter() {
             warnings.extend(scope.classes.at(class).map(|class| {
                 format!(
-                    "`{}::{}` is missing, first in line {line}; it is 0, empty or null there",
+                    "`{}::{}` is missing or too short, first in line {line}; the missing values are 0, empty or null",
                     class.name, class.attributes[place].0
                 )
             }));

@@ -85,7 +85,9 @@ pub(super) struct Scope<'a> {
     pub server_indices: SortedMap<u64, usize>,
     /// The highest id of a timer that the dump mentions.
     pub last_timer: u64,
-    /// The first line that lacks each attribute, by class number and index.
+    /// Whether the attribute that is being read has an array that is too short.
+    pub has_padded: bool,
+    /// The first line that lacks all or a part of each attribute, by class number and index.
     pub missing: SortedMap<(u32, usize), u64>,
     pub known: SortedMap<u32, Rc<Known>>,
 }
@@ -198,21 +200,22 @@ impl FromJson<'_, '_> {
             let why = match place.map_or_else(|| class.info.place_of(name), Place::At) {
                 Place::At(place) if values[place].replace(value).is_none() => continue,
                 Place::Dropped => continue,
-                Place::At(_) => "has been given a second value under the name",
+                Place::At(_) => "has two values for the attribute",
                 Place::Unknown => "has no attribute",
             };
             return Err(format!("class `{}` {why} {}", class.info.name, shown(name)));
         }
         self.class(class.number);
         for (place, ((name, ty), value)) in attributes.iter().zip(values).enumerate() {
-            let Some(value) = value else {
+            match value {
+                Some(value) => (self.value(ty, value))
+                    .map_err(|why| within(&format!(".attributes.{name}"), &why))?,
+                None => default_value(ty, &mut self.to.bytes),
+            }
+            if std::mem::take(&mut self.scope.has_padded) || value.is_none() {
                 let missing = self.scope.missing.entry((class.number, place));
                 missing.or_insert(self.line);
-                default_value(ty, &mut self.to.bytes);
-                continue;
-            };
-            self.value(ty, value)
-                .map_err(|why| within(&format!(".attributes.{name}"), &why))?;
+            }
         }
         Ok(())
     }
@@ -232,7 +235,9 @@ impl FromJson<'_, '_> {
                 (None, _) => return Err(format!("this program has no class `{name}`")),
                 (Some(class), Json::Array(targets)) => {
                     self.to.bytes.u8(tag::GROUP);
-                    self.each(targets, &mut |this, target| this.target(class, target))?;
+                    self.each(targets, targets.len(), &mut |this, target| {
+                        this.target(class, target)
+                    })?;
                 }
                 (Some(class), _) => self.target(class, json)?,
             },
@@ -246,15 +251,23 @@ impl FromJson<'_, '_> {
             }
             Type::Collection(kind, of) => {
                 let items = json.items()?;
-                // The length 0 stands for any.
-                if let Kind::Array(length @ 1..) = *kind
-                    && length != items.len()
-                {
+                let length = match *kind {
+                    // The length 0 stands for any.
+                    Kind::Array(length @ 1..) => length,
+                    _ => items.len(),
+                };
+                if items.len() > length {
                     return Err(json.unexpected(&format!("an array of length {length}")));
                 }
-                self.each(items, &mut |this, item| {
+                self.each(items, length, &mut |this, item| {
                     of.iter().try_for_each(|ty| this.value(ty, item))
                 })?;
+                // An earlier version of the program may have had a shorter array.
+                for _ in items.len()..length {
+                    of.iter()
+                        .for_each(|ty| default_value(ty, &mut self.to.bytes));
+                    self.scope.has_padded = true;
+                }
             }
             Type::Nothing if matches!(json, Json::Null) => {}
             Type::Nothing => return Err(json.unexpected("null for a future or an extern object")),
@@ -262,13 +275,14 @@ impl FromJson<'_, '_> {
         Ok(())
     }
 
-    /// Appends the number of items, and then each of them.
+    /// Appends the length of a collection, and then each of these items.
     fn each(
         &mut self,
         items: &[Json<'_>],
+        length: usize,
         append: &mut dyn FnMut(&mut Self, &Json<'_>) -> Result<(), String>,
     ) -> Result<(), String> {
-        self.to.bytes.length(items.len());
+        self.to.bytes.length(length);
         for (index, item) in items.iter().enumerate() {
             append(self, item).map_err(|why| within(&format!("[{index}]"), &why))?;
         }
@@ -277,7 +291,8 @@ impl FromJson<'_, '_> {
 
     fn map(&mut self, key: &Type, value: &Type, json: &Json<'_>) -> Result<(), String> {
         if !has_text_keys(key, &self.scope.classes) {
-            return self.each(json.items()?, &mut |this, entry| {
+            let entries = json.items()?;
+            return self.each(entries, entries.len(), &mut |this, entry| {
                 let [first, second] = entry.fields(["key", "value"])?;
                 (this.value(key, first.required()?)).map_err(|why| within(".key", &why))?;
                 (this.value(value, second.required()?)).map_err(|why| within(".value", &why))

@@ -69,6 +69,7 @@ pub fn read(
             servers: Vec::new(),
             server_indices: SortedMap::new(),
             last_timer: 0,
+            has_padded: false,
             missing: SortedMap::new(),
             known: SortedMap::new(),
         },
