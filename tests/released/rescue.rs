@@ -99,6 +99,34 @@ fn two_of_three_folders_give_every_server_and_stay_unchanged() {
 
 #[test]
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn rescued_servers_of_every_protocol_are_dumped() {
+    for fixture in fixtures() {
+        let folder = copy_of(&fixture);
+        for (kind, other, shelves, value) in [
+            ("crash", "panel", 4, r#""19":"361","20":"400"}"#),
+            ("byzantine", "tally", 1, r#"{"total":"5"}"#),
+        ] {
+            let words = format!("{kind}.backup --data {kind}/host1 --data {kind}/host2");
+            rescue(&folder, &words, 0, &[]);
+            let mut dump = Command::new(&*DEPOT);
+            dump.args(["kernel", "dump", "shelf", other, "--backup"]);
+            dump.arg(folder.path().join(format!("{kind}.backup")));
+            let outcome = run(dump).expect_status(0);
+            let (dump, notes) = (outcome.stdout, outcome.stderr);
+            for part in [
+                r#""tea":"4.25""#,
+                r#""arguments":{"who":"daily","steps":3}"#,
+            ] {
+                assert_eq!(dump.matches(part).count(), shelves, "{dump}");
+            }
+            assert!(dump.contains(value), "{dump}");
+            assert!(notes.contains("waiting calls are left out"), "{notes}");
+        }
+    }
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn missing_servers_and_blobs_are_named_and_unsuitable_arguments_refused() {
     for fixture in fixtures() {
         let folder = copy_of(&fixture);
