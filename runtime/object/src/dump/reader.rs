@@ -19,6 +19,8 @@ use std::io::{BufRead, Read as _};
 const HEADER_BYTES_MAX: u64 = 1 << 20;
 /// Maximum size of any other line. A collection in it cannot exceed the language's limit.
 const LINE_BYTES_MAX: u64 = (1 << 32) - 2;
+/// Maximum number of servers and partitions in a dump.
+const PARTS_MAX: u64 = 1 << 20;
 
 const NO_HEADER: &str = "this is not the header that `kernel dump` writes";
 
@@ -45,6 +47,8 @@ struct Lines<'a> {
     parsed: Parsed,
     expected: Expected,
     number: u64,
+    /// The number of servers and partitions so far.
+    parts: u64,
 }
 
 /// Reads a whole dump, and checks its types and references. `progress` gets the size of each line.
@@ -76,6 +80,7 @@ pub fn read(
         parsed: Parsed::default(),
         expected: Expected::Header,
         number: 0,
+        parts: 0,
     };
     let mut line = Vec::new();
     while lines.fetch(input, &mut line)? {
@@ -236,6 +241,12 @@ impl Lines<'_> {
             self.scope.classes = blank.classes();
         }
         let partitions = partitions.map(|it| it as u32);
+        self.parts += u64::from(partitions.unwrap_or(1));
+        if self.parts > PARTS_MAX {
+            return Err(format!(
+                "a dump can have {PARTS_MAX} servers and partitions, not more"
+            ));
+        }
         (self.scope.servers).push(Declared::new(self.number, class, &blank, spec, partitions));
         Ok(())
     }
