@@ -580,7 +580,16 @@ mod tables {
                         cmsl_runtime::object::CallTarget::public("list<string> all()", &[]),
                         cmsl_runtime::object::CallTarget::public("store self()", &[]),
                     ],
-                );
+                )
+                .with_constructors(
+                    &[
+                        cmsl_runtime::object::CallTarget::public(
+                            "store(string, int)",
+                            &["title", "limit"],
+                        ),
+                    ],
+                )
+                .with_enumerations(&[("kind", "kind {small, large, huge}")]);
 
             fn attributes<'a>(&'a self, each: &mut dyn FnMut(&'a dyn Attribute)) {
                 each(&self.title);
@@ -972,8 +981,8 @@ mod positions {
                 (370, "tests/fuzz/service/service.cmsl:74:18"),
                 (377, "tests/fuzz/service/service.cmsl:80:11"),
                 (383, ""),
-                (750, "tests/fuzz/service/service.cmsl:26:14"),
-                (840, ""),
+                (759, "tests/fuzz/service/service.cmsl:26:14"),
+                (849, ""),
             ],
         },
     ];
