@@ -150,6 +150,12 @@ fn incompatible_edit_is_an_error_at_its_location() {
             "restore the old type",
         ),
         (
+            ("string limit", "map<bytes, decimal> limit"),
+            "error[E0802]: class `wallet` was stored with `string limit`, and now has `map<bytes, decimal> limit`",
+            "wallet.cmsl:9:35",
+            "restore the old type",
+        ),
+        (
             ("low, high", "high"),
             "error[E0804]: class `wallet` may have stored the value `low` in `met`",
             "wallet.cmsl:11:26",

@@ -101,6 +101,15 @@ impl Misfit {
     /// Describes the problem.
     #[must_use]
     pub fn what(&self) -> String {
+        // A stored type marks the predefined names that a class could also have, as in `::decimal`.
+        let marked = self.with_stored_types();
+        marked
+            .replace("`::", "`")
+            .replace("<::", "<")
+            .replace(" ::", " ")
+    }
+
+    fn with_stored_types(&self) -> String {
         match self {
             Self::Gone {
                 class,

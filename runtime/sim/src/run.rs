@@ -74,7 +74,11 @@ impl Simulation {
                 .story
                 .as_ref()
                 .and_then(|story| story.uncaught.clone());
-            Some(uncaught.map_or(Problem::Status(status), Problem::Uncaught))
+            Some(
+                uncaught
+                    .map(Box::new)
+                    .map_or(Problem::Status(status), Problem::Uncaught),
+            )
         });
         let stopped = self.excuse(problem.as_ref());
         let problem = problem.filter(|_| stopped.is_none());

@@ -130,7 +130,7 @@ impl Trial {
                 let story = inner.record.story.get_or_insert_default();
                 if let Some(finished) = story.failed.take() {
                     let check = finished.failed_check.clone().unwrap_or_default();
-                    return Err(Problem::Check(finished, check));
+                    return Err(Problem::Check(finished, Box::new(check)));
                 }
                 if let Some((fault, _)) = story.faults.last() {
                     faulty_until = faulty_until.max(BEGIN + fault.since() + fault.lasts());

@@ -23,9 +23,9 @@ const CHECKS: [&str; 3] = [
 #[derive(Clone, Debug)]
 pub(crate) enum Problem {
     /// An `assert`, invariant or postcondition has failed in this execution of a method.
-    Check(Box<Finished>, Failure),
+    Check(Box<Finished>, Box<Failure>),
     /// An exception has ended `main`.
-    Uncaught(Failure),
+    Uncaught(Box<Failure>),
     /// `main` has exited with this status.
     Status(i32),
     /// `main` has not exited after this time.
@@ -62,9 +62,9 @@ fn excuse(problem: &Problem, story: &Story) -> Option<String> {
     let outages = || faults().filter(|fault| fault.is_outage());
     let is_wrong_result = match problem {
         Problem::Runtime(_) => return None,
-        Problem::Uncaught(Failure { class, .. }) if UNAVAILABLE.contains(&class.as_str()) => {
+        Problem::Uncaught(failure) if UNAVAILABLE.contains(&failure.class.as_str()) => {
             let is_expected = outages().next().is_some() || has_created_after_a_fault(story);
-            return is_expected.then(|| format!("main exited with {class}"));
+            return is_expected.then(|| format!("main exited with {}", failure.class));
         }
         Problem::Uncaught(failure) => CHECKS.contains(&failure.class.as_str()),
         Problem::Check(..) | Problem::Status(_) => true,
