@@ -99,24 +99,25 @@ fn two_of_three_folders_give_every_server_and_stay_unchanged() {
 
 #[test]
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
-fn rescued_servers_of_every_protocol_are_dumped() {
+fn released_and_rescued_backups_are_dumped() {
     for fixture in fixtures() {
         let folder = copy_of(&fixture);
-        for (kind, other, shelves, value) in [
-            ("crash", "panel", 4, r#""19":"361","20":"400"}"#),
-            ("byzantine", "tally", 1, r#"{"total":"5"}"#),
-        ] {
-            let words = format!("{kind}.backup --data {kind}/host1 --data {kind}/host2");
+        for kind in ["crash", "byzantine"] {
+            let words = format!("{kind}.rescued --data {kind}/host1 --data {kind}/host2");
             rescue(&folder, &words, 0, &[]);
+        }
+        for (file, other, shelves, value) in [
+            ("crash.backup", "panel", 4, r#"{"0":"2","1":"1","2":"4","#),
+            ("crash.rescued", "panel", 4, r#"{"0":"3","1":"1","2":"4","#),
+            ("byzantine.backup", "tally", 1, r#"{"total":"7"}"#),
+            ("byzantine.rescued", "tally", 1, r#"{"total":"8"}"#),
+        ] {
             let mut dump = Command::new(&*DEPOT);
             dump.args(["kernel", "dump", "shelf", other, "--backup"]);
-            dump.arg(folder.path().join(format!("{kind}.backup")));
+            dump.arg(folder.path().join(file));
             let outcome = run(dump).expect_status(0);
             let (dump, notes) = (outcome.stdout, outcome.stderr);
-            for part in [
-                r#""tea":"4.25""#,
-                r#""arguments":{"who":"daily","steps":3}"#,
-            ] {
+            for part in [r#""tea":"4.25""#, r#"{"who":"daily","steps":3}"#] {
                 assert_eq!(dump.matches(part).count(), shelves, "{dump}");
             }
             assert!(dump.contains(value), "{dump}");
