@@ -107,7 +107,7 @@ fn recorded_samples_have_the_same_values_and_bytes() {
         message::ToKernel, message::ToClient, world::ExecutionId,
         capture::Step, capture::Answer, capture::Report,
         call::directory::DirectoryCall, call::directory::DirectoryReply,
-        call::atomic::Begin, call::atomic::Step, call::atomic::Message,
+        call::atomic::Begin, call::atomic::Step, call::atomic::Message, call::load::LoadStep,
         call::directory::Token, call::directory::ListedKey,
         blob::Request, blob::Answer, blob::Command, blob::Query, blob::Reply, blob::Update,
         directory::Entry, directory::Affinity, directory::Member, directory::Moves,

@@ -111,6 +111,7 @@ fn backup_and_restore_are_parsed() {
             servers: Selection {
                 only: vec!["a".to_owned(), "b".to_owned()],
                 except: vec!["c".to_owned()],
+                is_for_dump: false,
             },
             wait: Some(Duration::from_secs(90)),
             must_be_consistent: true,
