@@ -168,10 +168,12 @@ class entry { public: attribute string note; attribute level at; attribute long 
         "    long heaviest () const { long most = 0; for (entry e : entries) if (e->weight > most) most = e->weight; return most; }
     entry last () const { return entries[length (entries) - 1]; }
     int add (entry e, level at) { entries.append (e); e->note = \"kept\"; if (at == high) highs++; return length (entries); }
+    boolean has_no_host () const { host none; return added == none; }
     string shown () const { return format (\"{} {} {} {}\", length (entries), highs, entries[0]->at, last ()->note); }
   private:
-    attribute int highs; attribute list<entry> entries;",
-        "    println (\"{} {}\", s->heaviest (), s->shown ());",
+    attribute int highs; attribute list<entry> entries; attribute host added;",
+        "    assert (s->has_no_host ());
+    println (\"{} {}\", s->heaviest (), s->shown ());",
     );
     [former, latter]
 }

@@ -10,7 +10,8 @@ use std::path::PathBuf;
 /// Programs that are skipped because their output depends on unspecified details: the wording of
 /// messages, the number of hosts, or whether a method that does not change its object checks the
 /// invariants. The interpreter checks them after every public method.
-const SKIPPED_PROGRAMS: [&str; 6] = [
+const SKIPPED_PROGRAMS: [&str; 7] = [
+    "chain_of_calls",
     "classes",
     "collections",
     "invariants_and_initial_values",

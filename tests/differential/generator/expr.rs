@@ -15,6 +15,10 @@ impl Generator {
         if self.random.percent(12) {
             let condition = self.expr(&Ty::Boolean, depth - 1);
             let (yes, no) = (self.exact(ty, depth - 1), self.exact(ty, depth - 1));
+            // Two empty literals would give the conditional no type.
+            if yes == no && matches!(&*yes, "{}" | "[]") {
+                return yes;
+            }
             return format!("({condition} ? {yes} : {no})");
         }
         if self.random.percent(14)

@@ -68,7 +68,7 @@ impl<'a> Interpreter<'a> {
             all.split_first()
         };
         let Some((element, rest)) = split else {
-            return Err(self.raise("no_such_element", "", span));
+            return Err(self.raise("no_such_element", "pop () of an empty list", span));
         };
         self.write(&place, list(rest.to_vec()), frame, span)?;
         Ok(element.clone())

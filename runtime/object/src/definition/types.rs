@@ -47,7 +47,11 @@ fn zero(ty: &Type, to: &mut Writer) {
             "::timer" => 1,
             "::decimal" => 3,
             "short" | "unsigned short" => 2,
-            "host" => 3,
+            "host" => {
+                // The id 0 belongs to the first host.
+                to.u16(crate::Host::default().id.0);
+                1
+            }
             "int" | "unsigned int" | "float" | "char" | "date" => 4,
             "error" => 5,
             _ => 8,
