@@ -36,10 +36,11 @@ fn decode<T: Wire + Debug>(bytes: &[u8]) -> Result<Decoded, usize> {
 }
 
 impl Decoded {
-    /// Ignores the names of fields, so that they can be renamed, and a field that older samples lack.
+    /// Ignores the names of fields, so that they can be renamed, and fields that older samples lack.
     fn line(&self, name: &str) -> String {
         let text = self.text.replace(", declines: []", "");
         let text = text.replace(", coordination: None", "");
+        let text = text.replace(", has_current_results: false", "");
         let words = text.split(' ').filter(|word| !word.ends_with(':'));
         let words: Vec<&[u8]> = words.map(str::as_bytes).collect();
         format!("{name} {} {:08x}", hex(&self.bytes), checksum(&words))

@@ -57,7 +57,9 @@ fn a_line_has_its_level_server_and_call() {
     assert!(log.contains("pears") && !log.contains("checked"), "{log}");
 
     let log = log_with("json");
-    let lines = log.lines().map(|line| serde_json::from_str(line).unwrap());
+    // The harness also records standard output, which has the address.
+    let lines = log.lines().filter(|line| !line.starts_with("listening "));
+    let lines = lines.map(|line| serde_json::from_str(line).unwrap());
     let lines: Vec<Value> = lines
         .filter(|line: &Value| line["class"] == "stock")
         .collect();

@@ -5,10 +5,10 @@
 //!
 //! | Module | Subject |
 //! | --- | --- |
-//! | [`writer`], [`to_json`] | The lines of a dump, and the JSON form of each type |
-//! | [`reader`], [`from_json`] | The same in the other direction |
-//! | [`calls`] | Reading timers, and the constructors of keys |
-//! | [`contents`] | The deltas that create the servers of a dump, and their checks |
+//! | `writer`, `to_json` | The lines of a dump, and the JSON form of each type |
+//! | `reader`, `from_json` | The same in the other direction |
+//! | `calls` | Reading timers, and the constructors of keys |
+//! | `contents` | The deltas that create the servers of a dump, and their checks |
 //!
 //! Objects are numbered in the order in which they are first referenced, so equal states have equal dumps.
 
