@@ -86,6 +86,8 @@ fn await_progress(load: &mut Process) {
 /// Opens the shelves with clients of the last release, which ends the given client.
 fn deliver(model: Model, hosts: &Hosts, mut watch: Process) {
     let mut send = spawn_client(model, hosts, "send");
+    // That client exits at the first reply, and abandons the calls that have not arrived by then.
+    model.await_shelves(&DEPOT, hosts, "waiting_calls", 2);
     model.assert_delivered(&RELEASED, hosts);
     assert!(watch.wait_for_exit().success() && send.wait_for_exit().success());
 }

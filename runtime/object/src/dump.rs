@@ -1,6 +1,6 @@
 //! The dump format: the states of servers as JSON Lines, which `kernel dump` writes and `kernel load` reads.
 //!
-//! Both directions translate between JSON and the [encoding](crate::graph) of states and calls, guided by the
+//! Both directions translate between JSON and the encoding of states and calls, guided by the
 //! types in class definitions. They need no generated code for each class.
 //!
 //! | Module | Subject |

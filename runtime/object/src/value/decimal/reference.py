@@ -4,7 +4,14 @@ Each line of the input is `A OPERATOR B`. Each line of the output is the result,
 """
 
 import sys
-from decimal import ROUND_DOWN, ROUND_HALF_EVEN, ROUND_HALF_UP, Context, Decimal, setcontext
+from decimal import (
+    ROUND_DOWN,
+    ROUND_HALF_EVEN,
+    ROUND_HALF_UP,
+    Context,
+    Decimal,
+    setcontext,
+)
 
 SCALE_MAX = 28
 DIGITS_LIMIT = 2**96
