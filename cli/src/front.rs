@@ -10,7 +10,7 @@ mod symlinks;
 
 pub use catalogue::{codes, explanation, pages};
 pub use json::{effects as effects_json, server_loop as loop_json};
-pub use manifest::version as crate_version;
+pub use manifest::{package_name, version as crate_version};
 pub use stored::{misfits, schema};
 
 use crate::args::MessageFormat;

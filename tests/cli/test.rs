@@ -96,9 +96,11 @@ fn tests_of_the_examples_pass_under_faults() {
         if path.ends_with("job-queue") {
             path.push("src/queue.cmsl");
         }
-        let test = Cmsl::new(["test", "--seeds", "1..10"]).arg(path);
+        let lock = || std::fs::read(path.join("cmsl.lock")).ok();
+        let (test, before) = (Cmsl::new(["test", "--seeds", "1..10"]).arg(&path), lock());
         let outcome = test.current_dir(&folder).run().expect_status(0);
         assert!(!verdicts(&outcome).is_empty());
+        assert_eq!(lock(), before);
     }
 }
 

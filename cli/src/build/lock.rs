@@ -6,6 +6,7 @@
 use crate::failure::Failure;
 use crate::project::Project;
 use crate::{cache, say};
+use cmsl_codegen::Tests;
 use serde::{Deserialize, Deserializer, Serialize, de};
 use std::fs;
 use std::io::ErrorKind;
@@ -74,8 +75,8 @@ impl Lock {
     }
 }
 
-/// Joins the runtime's lock file and the project's, for a generated crate of this version.
-fn merged(packed: &str, own: &[u8], version: &str) -> Result<String, String> {
+/// Joins the runtime's lock file and the project's, for a generated crate of this name and version.
+fn merged(packed: &str, own: &[u8], (name, version): (&str, &str)) -> Result<String, String> {
     let (mut packed, mut own) = (Lock::parse(packed)?, Lock::parse(own)?);
     packed.package.retain(|it| it.source.is_some());
     own.package
@@ -85,6 +86,7 @@ fn merged(packed: &str, own: &[u8], version: &str) -> Result<String, String> {
             .package
             .retain(|other| !other.replaces(&it) && !it.replaces(other));
         if it.version == PROGRAM_VERSION {
+            name.clone_into(&mut it.name);
             version.clone_into(&mut it.version);
         }
         it.held_back = false;
@@ -132,10 +134,12 @@ pub fn initial(project: &Project) -> Result<String, Failure> {
     if project.dependencies.is_empty() {
         return Ok(packed.to_owned());
     }
+    let name = crate::front::package_name(&project.name);
+    let version = crate::front::crate_version(&project.source);
     match fs::read(&path) {
         Err(why) if why.kind() == ErrorKind::NotFound => Ok(packed.to_owned()),
         Err(why) => Err(Failure::file("read", &path, &why)),
-        Ok(own) => merged(packed, &own, &crate::front::crate_version(&project.source)).map_err(|why| {
+        Ok(own) => merged(packed, &own, (&name, &version)).map_err(|why| {
             Failure::world_with_help(
                 format!("cannot read {}: {why}", path.display()),
                 "restore the file from version control, or delete it to choose the versions again",
@@ -171,7 +175,9 @@ pub fn record(project: &Project, resolved: &Path) {
         let _ = fs::remove_file(&beside);
         written.map_err(|why| why.to_string())
     };
+    // The crate of the tests has another name, which would change the file back and forth.
     if !project.dependencies.is_empty()
+        && project.tests == Tests::Omitted
         && let Err(why) = write()
     {
         let path = path.display();
@@ -198,10 +204,11 @@ mod tests {
             let resolved = lock(version)
                 + "[[package]]\nname = 'app'\nversion = '0.0.0-cmsl+here'\ndependencies = ['a']\n";
             let own = own_part(&lock("1.5.0"), &resolved).unwrap().text().unwrap();
-            let next =
-                Lock::parse(merged(&lock("1.5.0"), own.as_bytes(), "0.0.0-cmsl+there").unwrap())
-                    .unwrap()
-                    .package;
+            let next = Lock::parse(
+                merged(&lock("1.5.0"), own.as_bytes(), ("app", "0.0.0-cmsl+there")).unwrap(),
+            )
+            .unwrap()
+            .package;
             assert_eq!(
                 Vec::from_iter(next.iter().map(|it| &it.version)),
                 [version, "0.0.0-cmsl+there"]
@@ -219,7 +226,8 @@ mod tests {
             ("0.2.0", "0.1.9", &["0.2.0", "0.1.9"]),
         ] {
             let merged =
-                Lock::parse(merged(&lock(packed), lock(own).as_bytes(), "").unwrap()).unwrap();
+                Lock::parse(merged(&lock(packed), lock(own).as_bytes(), ("", "")).unwrap())
+                    .unwrap();
             assert_eq!(
                 Vec::from_iter(merged.package.iter().map(|it| &it.version)),
                 expected

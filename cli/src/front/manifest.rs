@@ -36,7 +36,7 @@ const FOLDERS_OF_CARGO: [&str; 4] = ["build", "deps", "examples", "incremental"]
 
 /// Returns the name of the package and its executable: the program's name, with a prefix if it
 /// would collide with one of cargo's folders.
-fn package_name(program: &str) -> String {
+pub fn package_name(program: &str) -> String {
     // Some file systems are case-insensitive.
     let is_taken = |folder: &&str| program.eq_ignore_ascii_case(folder);
     match FOLDERS_OF_CARGO.iter().any(is_taken) {

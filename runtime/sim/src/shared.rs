@@ -71,8 +71,8 @@ pub(crate) struct Inner {
     /// Starts the replicas with the protocol settings of this run.
     pub starter: Starter,
     pub clocks: Clocks,
-    /// The time on its own clock at which `main` ends a sleep or a wait with a timeout.
-    pub main_wakes: Option<Time>,
+    /// The time on the clock of `main` at which each thread outside the hosts stops sleeping or waiting.
+    pub wakes: SortedMap<Actor, Option<Time>>,
     /// The location of the method that the director is running inline, if any.
     pub inline: Place,
     /// Total time that the inline method has slept.
@@ -223,7 +223,7 @@ impl Shared {
                 ends: SortedMap::new(),
                 next: 0,
                 clocks: Clocks::default(),
-                main_wakes: None,
+                wakes: SortedMap::new(),
                 inline: None,
                 slept: Duration::ZERO,
                 replace_after: Duration::MAX,

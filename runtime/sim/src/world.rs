@@ -60,7 +60,8 @@ impl World for SimulatedWorld {
             let inner = self.shared.inner();
             (inner.now, inner.clocks.skipped())
         };
-        let ((began, skipped), outer) = (now(), self.shared.inner().main_wakes);
+        let (began, skipped) = now();
+        let outer = self.shared.inner().wakes.get(&Scheduler::me()).copied();
         self.limit_skip(Some(pause));
         loop {
             let (now, all_skipped) = now();
@@ -71,7 +72,10 @@ impl World for SimulatedWorld {
             self.shared.wait(Some(until));
         }
         if self.place.is_none() {
-            self.shared.inner().main_wakes = outer;
+            self.shared
+                .inner()
+                .wakes
+                .insert(Scheduler::me(), outer.flatten());
         }
     }
 
@@ -79,7 +83,9 @@ impl World for SimulatedWorld {
         if self.place.is_none() && Scheduler::me() != Actor::DIRECTOR {
             let mut inner = self.shared.inner();
             let now = inner.clocks.of_main().local(inner.now);
-            inner.main_wakes = most.map(|most| now + most);
+            inner
+                .wakes
+                .insert(Scheduler::me(), most.map(|most| now + most));
         }
     }
 

@@ -68,8 +68,10 @@ fn skippable(simulation: &Simulation) -> Option<Duration> {
         has_waiting_calls |= idle.has_waiting_calls;
     }
     let inner = simulation.shared.inner();
-    let end = next_timer.min(inner.main_wakes.unwrap_or(Time::NEVER));
-    let only_waits = inner.threads.len() == 1 && (inner.main_wakes.is_some() || has_waiting_calls);
+    let main = inner.threads.keys().next()?;
+    let main_wakes = inner.wakes.get(main).copied().flatten();
+    let end = next_timer.min(main_wakes.unwrap_or(Time::NEVER));
+    let only_waits = inner.threads.len() == 1 && (main_wakes.is_some() || has_waiting_calls);
     let time = end
         .since(inner.clocks.of_main().local(inner.now))
         .saturating_sub(MARGIN);
