@@ -585,11 +585,13 @@ fn float(value: f64, ty: Type) -> Code {
             Code::atom(quote!(#name::NEG_INFINITY), Cx::Unused)
         };
     }
-    let suffix = if ty == Type::Float { "_f32" } else { "" };
-    signed(
-        &format!("{:?}{suffix}", value.abs()),
-        value.is_sign_negative(),
-    )
+    let (size, narrow) = (value.abs(), value.abs() as f32);
+    let digits = match ty {
+        Type::Float if f64::from(narrow).to_bits() == size.to_bits() => format!("{narrow:?}_f32"),
+        Type::Float => format!("{size:?}_f32"),
+        _ => format!("{size:?}"),
+    };
+    signed(&digits, value.is_sign_negative())
 }
 
 fn signed(digits: &str, is_negative: bool) -> Code {
