@@ -23,7 +23,7 @@ use std::time::{Duration, Instant};
 struct Verdict<'a> {
     test: &'a Test,
     took: Duration,
-    /// What the test has printed.
+    /// The output of the test.
     output: String,
     failure: Option<Failed>,
 }

@@ -38,7 +38,7 @@ impl Lower<'_, '_> {
         Some(exact)
     }
 
-    /// Lets `long * 19.99` be a `double` for now. That is an error unless it becomes a `decimal`.
+    /// Gives `long * 19.99` the provisional type `double`. It is an error unless it becomes a `decimal`.
     pub(super) fn await_decimal(&mut self, left: Expr, right: Expr, span: Span) -> (Expr, Expr) {
         let (integer, other) = if left.ty.is_integer() {
             (&left, &right)

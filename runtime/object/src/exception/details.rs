@@ -1,4 +1,4 @@
-//! What an exception tells a developer besides its message: the values involved, and the chain of calls.
+//! The details of an exception: the values involved, and the chain of calls.
 //!
 //! Programs cannot read these details, so they may change in any release. A reply carries them as further
 //! lines of the exception's position. Replicas compare their replies, so the lines must depend only on
