@@ -14,6 +14,7 @@ mod install;
 mod joining;
 mod kubernetes;
 mod machine;
+mod migration;
 mod readiness;
 mod remote;
 mod remove;

@@ -75,9 +75,13 @@ impl Operator {
         self.run(&[&"renew", &file]).map(drop)
     }
 
-    /// Checks that the executable can read the cluster's data.
-    pub fn verify(&self) -> Result<(), Failure> {
-        self.run(&[&"verify", &"--key", &self.key]).map(drop)
+    /// Checks that the executable can read and migrate the cluster's data. Returns the summary.
+    pub fn verify(&self) -> Result<String, Failure> {
+        self.run(&[&"verify", &"--key", &self.key])
+    }
+
+    pub fn back_up(&self, file: &Path) -> Result<(), Failure> {
+        self.run(&[&"backup", &file, &"--key", &self.key]).map(drop)
     }
 
     /// Makes every server take a checkpoint, at which the hosts compare their states.

@@ -14,6 +14,7 @@ mod deadlock;
 mod effects;
 mod hosts;
 mod keyed;
+mod migrations;
 mod models;
 mod reach;
 mod reads;
@@ -56,6 +57,7 @@ pub(crate) fn run(checker: &mut Checker<'_>) {
     turns::check(checker);
     models::check(checker);
     hosts::check(checker);
+    migrations::check(checker);
     // The warnings would repeat the error for a cycle.
     if !keyed::check(checker) {
         deadlock::check(checker);

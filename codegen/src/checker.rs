@@ -22,7 +22,8 @@ use crate::ir::{ClassId, ConstructorId, FunctionId, Module, ModuleId, Program};
 pub(crate) use bodies::Bodies;
 pub(crate) use damage::SyntaxDamage;
 pub(crate) use facts::{
-    BlockFacts, Call, ClassPart, Copier, Facts, Nondeterminism, Receiver, Replicated, Write,
+    BlockFacts, Call, ClassPart, Copier, Facts, FieldUse, Nondeterminism, Receiver, Replicated,
+    Write,
 };
 pub(crate) use symbols::{Member, Members, ModuleScope, Scope, Symbol};
 pub(crate) use syntax::{ClassSource, GlobalSource, GlobalState, OutOfLine, Source, TypedefState};
@@ -72,6 +73,8 @@ pub(crate) struct Checker<'a> {
     pub field_sources: Vec<Option<(&'a ast::Field, &'a ast::Declarator, Scope)>>,
     /// The former attribute names that classes list in `was` and `drop`.
     pub former_names: Vec<(ClassId, ast::Name)>,
+    /// The lengths of the parameters of migrations that are arrays.
+    pub old_lengths: Vec<(crate::ir::FieldId, &'a ast::Expr, Scope)>,
     /// The `was` clause of each module that has one.
     pub former_modules: BTreeMap<ModuleId, &'a [ast::FormerName]>,
     pub enum_sources: Vec<(&'a ast::Enum, Scope)>,

@@ -48,6 +48,7 @@ mod item;
 mod layout;
 mod literal;
 mod loops;
+mod migration;
 mod mirror;
 mod moves;
 mod name;

@@ -41,8 +41,8 @@ pub use expr::{
 pub use gateway::{Exposed, Gateway, GatewaySettings};
 pub use items::{
     Body, CellUse, Cells, Class, ClassKind, Condition, Constructor, Documentation, Enumeration,
-    Field, Function, Global, Local, Method, Module, Multiplicity, PredefinedClass, Typedef,
-    Variant,
+    Field, Function, Global, Local, Method, Migration, Module, Multiplicity, PredefinedClass,
+    Typedef, Variant,
 };
 pub use program::{Obstacle, Program, ServerLoop};
 pub use stmt::{AssignOp, Block, Catch, Label, Mutation, Stmt, StmtKind, SwitchCase};

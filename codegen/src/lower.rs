@@ -74,6 +74,8 @@ pub(crate) struct Lower<'c, 'a> {
     /// The class whose members are in scope without qualification.
     class: Option<ClassId>,
     has_this: bool,
+    /// The method whose body this is, if it is one.
+    method: Option<crate::ir::MethodId>,
     /// The class of the attribute whose initial value is being lowered, if any.
     initialised: Option<ClassId>,
     /// The return type, or `None` where `return` is not allowed.
@@ -111,6 +113,7 @@ impl<'c, 'a> Lower<'c, 'a> {
             scope,
             class,
             has_this: false,
+            method: None,
             initialised: None,
             result: None,
             locals: Vec::new(),

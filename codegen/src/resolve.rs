@@ -6,6 +6,7 @@ mod declare;
 mod former;
 mod hierarchy;
 mod members;
+mod migrations;
 mod predefined;
 mod relations;
 mod scope;

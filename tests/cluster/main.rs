@@ -27,6 +27,7 @@ mod lost;
 mod members;
 mod memory;
 mod method_log;
+mod migrations;
 mod mistakes;
 mod names;
 mod nested;

@@ -47,9 +47,14 @@ impl Deployment {
             self.check_none_is_left_out(health)?;
         }
         if is_new_build && begin_data_check(health.as_ref()) {
-            operator
+            let summary = operator
                 .verify()
                 .map_err(|why| unreadable(&why.to_string(), "no host was stopped"))?;
+            if self.report_rehearsal(&summary) {
+                let file = operator.key.with_file_name(self.backup_name());
+                let what = format!("save a backup as {}", file.display());
+                self.step_of(OPERATOR, &what, || operator.back_up(&file))?;
+            }
         }
         if !operator.key.exists() {
             let what = format!(

@@ -240,9 +240,14 @@ impl Deployment {
         let script = format!("echo 1000 > /proc/self/oom_score_adj; {verify} || [ $? = 137 ]");
         match machine.remote.attempt(&script)? {
             Ok(summary) if summary.is_empty() => {
-                unchecked(&format!("{} has too little memory", machine.name()))
+                unchecked(&format!("{} has too little memory", machine.name()));
+                self.back_up(machine)?;
             }
-            Ok(_) => {}
+            Ok(summary) => {
+                if self.report_rehearsal(&summary) {
+                    self.back_up(machine)?;
+                }
+            }
             Err(why) => {
                 let help = "no host was stopped; if this is an earlier version that you want to return to, add --rollback";
                 return Err(unreadable(&why, help));

@@ -93,6 +93,23 @@ impl Health {
         ))
     }
 
+    /// Describes a server whose migration has failed.
+    pub fn failed_migration(&self) -> Option<String> {
+        self.list("servers").find_map(|server| {
+            let why = server["migration_failure"].as_str()?;
+            Some(format!(
+                "{} keeps its old state and runs no methods: {why}",
+                title(server)
+            ))
+        })
+    }
+
+    /// Returns a server that has yet to run a migration.
+    pub fn unmigrated(&self) -> Option<String> {
+        let mut servers = self.list("servers");
+        servers.find(|it| it["needs_migration"] == true).map(title)
+    }
+
     /// Describes a server that would not survive as many failures as it was created to.
     pub fn shortfall(&self) -> Option<String> {
         self.unavailable(None).or_else(|| {

@@ -28,6 +28,7 @@ impl Deployment {
         self.machines
             .iter()
             .try_for_each(|machine| self.wait(machine))?;
+        self.wait_for_migrations()?;
         if !self.service.has_main() {
             return Ok(());
         }

@@ -16,6 +16,7 @@ mod deployed;
 mod gateway;
 mod incomplete;
 mod keyed;
+mod migrations;
 mod timers;
 
 use cmsl_codegen::check::stored::METHOD_CHANGED;
@@ -46,6 +47,7 @@ pub fn schema(program: &Program) -> Schema {
             protocols: class.protocols.iter().map(|it| it.name().into()).collect(),
             bases: bases.map(|id| program.stored_class_name(id)).collect(),
             attributes: fields.map(|id| attribute(program, id)).collect(),
+            migrations: migrations::of(program, id),
             invariants: invariants.collect(),
             constructors: calls(constructors(program, id)),
             key_constructors: keyed::constructors_of(program, id),
@@ -80,6 +82,7 @@ pub fn misfits(program: &Program, deployed: &Schema) -> Vec<Diagnostic> {
             continue;
         };
         found.extend(compared.class(old, id));
+        found.extend(compared.migrations(old, id));
         found.extend(compared.attributes(old, id));
         found.extend(compared.calls(old, id));
         found.extend(keyed::unfit(program, id, &old.class.key_constructors));

@@ -107,6 +107,12 @@ pub(super) fn check(checker: &mut Checker<'_>) {
         let protocol = created.find_map(|it| it.register);
         let diagnostics = protocol.map(|span| analysis.diagnostics(span));
         let cells = match analysis.problems.into_iter().next() {
+            None if let Some(migration) = checker.program.migration_in_state(class) => {
+                Cells::Impossible(Obstacle {
+                    span: migration.span,
+                    message: format!("its state has the migration `{}`", migration.name),
+                })
+            }
             None => Cells::Proved(analysis.methods),
             Some((subject, Problem { what, span, .. })) => {
                 let message = format!("{subject} {what}");

@@ -4,7 +4,9 @@
 
 use cmsl_parser::{Diagnostic, Span};
 
-use crate::ir::{CallTarget, ClassId, Created, Effects, GlobalId, LocalId, MethodId, Protocol};
+use crate::ir::{
+    CallTarget, ClassId, Created, Effects, FieldId, GlobalId, LocalId, MethodId, Protocol,
+};
 
 /// The object that a write or call applies to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,6 +26,15 @@ pub(crate) enum Receiver {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Write {
     pub receiver: Receiver,
+    pub span: Span,
+}
+
+/// A read or a write of an attribute.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct FieldUse {
+    pub field: FieldId,
+    /// Whether the object is `this`.
+    pub is_own: bool,
     pub span: Span,
 }
 
@@ -84,6 +95,7 @@ pub(crate) struct Facts {
     pub effects: Effects,
     pub writes: Vec<Write>,
     pub calls: Vec<Call>,
+    pub fields: Vec<FieldUse>,
     /// Uses of global variables. Constants are excluded.
     pub globals: Vec<(GlobalId, Span)>,
     pub varying: Vec<(Nondeterminism, Span)>,

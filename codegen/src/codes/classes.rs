@@ -86,4 +86,40 @@ rules! {
     /// Forward declarations and extern classes cannot have `was`. If several parts of a module have
     /// it, they must list the same names.
     BAD_FORMER_NAME = "E0412" Error "the former name cannot be used";
+
+    /// A migration runs once for each stored object that predates it. Its parameters are the attributes
+    /// as they were stored, each with its type and its name:
+    ///
+    /// ```text
+    /// attribute decimal balance;
+    /// migration exact_balance (double balance) { this->balance = (decimal) balance; }
+    /// ```
+    ///
+    /// If the class still has an attribute with the name of a parameter, the migration must give it a value.
+    /// A migration has no conditions and no default values. It cannot read an attribute that is never
+    /// stored, or a relation that keeps its name and has an inverse. A migration without a body is *retired*,
+    /// and has no parameters.
+    BAD_MIGRATION = "E0413" Error "invalid migration";
+
+    /// A migration may be run several times before its result is committed, and `kernel verify` runs it on a
+    /// copy of the data. So it cannot use servers, `extern` code, timers, global variables, `new_token` or
+    /// the list of hosts, and neither can the code that it calls.
+    ///
+    /// Let the migration set an attribute, and do the rest in a method that tests this attribute.
+    MIGRATION_EFFECT = "E0414" Error "a migration has an effect outside the stored data";
+
+    /// A server that has skipped versions runs several migrations in a row. The result must be the same as if
+    /// each had run with its own version, and the compiler cannot ensure that in two cases:
+    ///
+    /// - A migration calls code that uses an attribute whose stored value a later migration has yet to
+    ///   convert. Copy that code into the earlier migration, where the name means the unconverted attribute.
+    /// - The migrations of two classes each use an attribute that those of the other class use too. Let one
+    ///   class do the work of both, or retire the migrations that have run on all your data.
+    MIGRATION_ORDER = "E0415" Error "migrations depend on each other";
+
+    /// Under `protocol register` and `protocol backoff`, the replicas have no log in which a migration could
+    /// run exactly once. No class in the state of such a server can have a migration.
+    ///
+    /// To change such data, use `kernel dump`, and load the result as a server with another protocol.
+    MIGRATION_PROTOCOL = "E0416" Error "the protocol does not support migrations";
 }

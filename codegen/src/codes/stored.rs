@@ -32,12 +32,12 @@ rules! {
     ///
     /// An integer type may be widened to another that has all its values, such as `int` to `long`,
     /// and `float` to `double`. An integer cannot become a floating-point number. An array may be
-    /// lengthened. For any other change, keep the old attribute, add a new one, and write a method
-    /// that converts the value. After that method has run, `drop` the old attribute.
+    /// lengthened. For any other change, write a migration, whose parameter is the attribute as it was
+    /// stored:
     ///
     /// ```text
-    /// attribute string limit;         // as it was
-    /// attribute long limit_in_cents;  // new
+    /// attribute long limit;
+    /// migration numeric_limit (string limit) { this->limit = parse_int (limit); }
     /// ```
     ATTRIBUTE_CHANGED = "E0802" Error "a stored attribute has an incompatible type";
 
@@ -120,6 +120,15 @@ rules! {
     ///
     /// Keep the first server parameter, or give the function another name.
     HOME_MOVED = "E0811" Error "an exposed atomic function has another first server parameter";
+
+    /// Stored objects record the migrations that they have had. These must be the first migrations of their
+    /// class, and each of the others needs a body. Hosts running this program would refuse to start with
+    /// that data. Add new migrations after the old ones. Once a migration has run on all your data, you can
+    /// shorten it to `migration NAME ();`.
+    ///
+    /// This error also reports a parameter of a new migration that names no attribute of the deployed
+    /// program. The migration would get 0, empty or `null` in place of the stored values.
+    MIGRATION_UNFIT = "E0812" Error "the migrations do not fit the stored data";
 
     /// A public method or constructor of a server class has been removed, or its parameter types or
     /// return type have changed. Stored data is not affected, but clients built from the previous

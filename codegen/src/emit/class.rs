@@ -37,6 +37,7 @@ impl Emitter<'_> {
                 quote!(#docs pub #name: #ty,)
             })
             .collect();
+        let old_fields = self.old_fields(class);
         let initial = self.initial(id, here);
         let constructors = class.constructors.iter();
         let constructors = constructors.map(|&id| {
@@ -45,7 +46,12 @@ impl Emitter<'_> {
                 self.constructor(class, id),
             )
         });
-        let methods = class.methods.iter().map(|&id| {
+        let methods = class
+            .methods
+            .iter()
+            .copied()
+            .chain(class.migration_methods());
+        let methods = methods.map(|id| {
             let (method, readiness) = (self.method(class, id), self.readiness(id));
             (self.program.method(id).span, quote!(#method #readiness))
         });
@@ -56,7 +62,7 @@ impl Emitter<'_> {
         quote! {
             #docs
             #[derive(Clone, Default)]
-            pub struct #name { #base_field #fields }
+            pub struct #name { #base_field #fields #old_fields }
 
             impl #name {
                 #initial
@@ -120,7 +126,9 @@ impl Emitter<'_> {
             }
             base => base.map(|blank| quote!(base: #blank)),
         };
-        let fields = base.into_iter().chain(fields);
+        let old = class.old_fields().map(|id| &self.names.fields[id.index()]);
+        let old = old.map(|name| quote!(#name: Default::default()));
+        let fields = base.into_iter().chain(fields).chain(old);
         let code = quote!(#first Ok(Self { #(#fields),* }));
         let cx = cx_of(&code);
         quote! {

@@ -34,6 +34,7 @@ impl Emitter<'_> {
                 }
             }
         });
+        let old_attributes = self.old_attributes(id);
         let (path, info) = (self.table_path(id), self.info(id));
         let constants = self.field_constants(class);
         let constants = (!constants.is_empty()).then(|| quote!(impl #path { #constants }));
@@ -42,6 +43,7 @@ impl Emitter<'_> {
                 const INFO: ClassInfo = #info;
                 #base
                 #attributes
+                #old_attributes
             }
 
             #constants
@@ -61,8 +63,10 @@ impl Emitter<'_> {
         class
             .fields
             .iter()
+            .copied()
+            .chain(class.old_fields())
             .zip(inherited..)
-            .map(|(&id, index)| {
+            .map(|(id, index)| {
                 let index = number(index);
                 let ty = self.table_ty(self.program.field(id).ty);
                 let (field, constant) = (

@@ -37,9 +37,17 @@ impl Emitter<'_> {
             let (hash, text) = (number(hash), string(&condition.text));
             quote!((#hash, #text))
         });
-        let lists: [(&str, Vec<TokenStream>); 14] = [
+        let lists: [(&str, Vec<TokenStream>); 15] = [
             ("with", attributes.collect()),
             ("formerly", former.collect()),
+            (
+                "with_migrations",
+                class
+                    .migrations
+                    .iter()
+                    .map(|it| self.migration_info(it))
+                    .collect(),
+            ),
             ("renamed", self.former_names(id)),
             ("initialised", initial.map(|(_, at)| number(at)).collect()),
             ("with_inverses", inverses.collect()),

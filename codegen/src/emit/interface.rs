@@ -6,7 +6,7 @@ use crate::fingerprint::Hash;
 
 impl Emitter<'_> {
     /// Hashes the parts of the program that appear in stored state and in messages: the classes,
-    /// their attributes, and the signatures of the constructors and public methods of servers.
+    /// their attributes and migrations, and the signatures of the constructors and public methods of servers.
     /// Declaration order and method bodies do not affect the hash.
     pub(super) fn interface(&self) -> String {
         let mut parts: Vec<String> = Vec::new();
@@ -18,6 +18,12 @@ impl Emitter<'_> {
                 .iter()
                 .map(|[_, name, ty]| format!("{ty} {name}"));
             let mut members: Vec<String> = attributes.collect();
+            members.extend(
+                class
+                    .migrations
+                    .iter()
+                    .map(|it| format!("migration {}", it.name)),
+            );
             if class.may_be_server {
                 let constructors = class.constructors.iter();
                 members.extend(constructors.map(|&id| self.constructor_signature(id)));

@@ -239,6 +239,19 @@ impl Names {
             let name = snaked(&format!("invoke_{}", program.method(id).name));
             self.invocations[id.index()] = ident(&functions.unique(&name));
         }
+        for migration in &class.migrations {
+            for &id in &migration.old {
+                let name = format!("{}_before_{}", program.field(id).name, migration.name);
+                let name = fields.unique(&snaked(&name));
+                self.field_constants[id.index()] =
+                    ident(&constants.unique(&name.to_ascii_uppercase()));
+                self.fields[id.index()] = ident(&name);
+            }
+            if let Some(id) = migration.method {
+                let name = snaked(&format!("migration_{}", migration.name));
+                self.methods[id.index()] = ident(&functions.unique(&name));
+            }
+        }
     }
 
     pub(super) fn class(&self, id: ClassId) -> &Ident {

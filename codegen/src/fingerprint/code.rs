@@ -124,6 +124,10 @@ impl<'a> Graph<'a> {
             functions.push(hash.finish());
         }
         node.hash.set(functions);
+        class
+            .migrations
+            .iter()
+            .for_each(|it| node.hash.text(&it.name));
         node
     }
 

@@ -147,6 +147,8 @@ pub struct Class {
     /// Former names of this class's attributes, each with the attribute that it now maps to, or
     /// `None` if the attribute was dropped.
     pub former: Vec<(String, Option<FieldId>)>,
+    /// The migrations declared by this class, in declaration order.
+    pub migrations: Vec<Migration>,
     /// The methods declared by this class, in declaration order.
     pub methods: Vec<MethodId>,
     /// In declaration order. Includes the implicit constructor, if there is one.
@@ -203,6 +205,33 @@ pub struct Class {
     /// Whether the class is `exception` or derives from it.
     pub is_exception: bool,
     pub documentation: Documentation,
+}
+
+impl Class {
+    /// Returns the old attributes of this class's migrations.
+    pub fn old_fields(&self) -> impl Iterator<Item = FieldId> {
+        self.migrations.iter().flat_map(|it| it.old.iter().copied())
+    }
+
+    /// Returns the bodies of this class's migrations. They are not among its `methods`.
+    pub fn migration_methods(&self) -> impl Iterator<Item = MethodId> {
+        self.migrations.iter().filter_map(|it| it.method)
+    }
+}
+
+/// Code that runs once for each stored object that predates it.
+#[derive(Clone, Debug, Default)]
+pub struct Migration {
+    pub name: String,
+    /// The span of the name.
+    pub span: Span,
+    /// `None` for a retired migration, which has no body.
+    pub method: Option<MethodId>,
+    /// For each parameter, the *old attribute* that holds its stored value. These are not among the
+    /// `fields` of the class.
+    pub old: Vec<FieldId>,
+    /// The position in the order in which all migrations of the program run.
+    pub rank: usize,
 }
 
 /// Whether a server class can have `protocol register`. A *cell* is an attribute, or one key of a map

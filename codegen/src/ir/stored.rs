@@ -8,7 +8,7 @@
 use std::collections::BTreeSet;
 
 use super::expr::{Expr, ExprKind, Literal};
-use super::items::{Class, ClassKind, Condition, Enumeration};
+use super::items::{Class, ClassKind, Condition, Enumeration, Migration};
 use super::program::Program;
 use super::types::{ClassId, FieldId, MethodId, Type};
 
@@ -182,6 +182,42 @@ impl Program {
             [owner.clone(), was.clone(), is]
         }));
         former
+    }
+
+    /// Returns the migrations of a class, inherited ones first, each with the class that declares it.
+    #[must_use]
+    pub fn migrations(&self, id: ClassId) -> Vec<(ClassId, &Migration)> {
+        let class = self.class(id);
+        let mut all = class.base.map_or(Vec::new(), |base| self.migrations(base));
+        all.extend(class.migrations.iter().map(|it| (id, it)));
+        all
+    }
+
+    /// Returns the name and the stored type of each parameter of a migration.
+    #[must_use]
+    pub fn old_attributes(&self, migration: &Migration) -> Vec<(String, String)> {
+        let fields = migration.old.iter().map(|id| self.field(*id));
+        let old = fields.map(|it| (it.name.clone(), self.stored_type(it.ty, it.length)));
+        old.collect()
+    }
+
+    /// Returns a migration that has a body, of any class that the state of this server can hold.
+    #[must_use]
+    pub fn migration_in_state(&self, server: ClassId) -> Option<&Migration> {
+        let (mut next, mut seen) = (vec![server], BTreeSet::new());
+        while let Some(id) = next.pop() {
+            let is_local = id == server || self.class(id).kind != ClassKind::Server;
+            if is_local && seen.insert(id) {
+                let mut migrations = self.migrations(id).into_iter();
+                if let Some((_, found)) = migrations.find(|(_, it)| it.method.is_some()) {
+                    return Some(found);
+                }
+                for field in self.stored_fields(self.class(id)) {
+                    self.classes_in(self.field(field).ty, &mut next);
+                }
+            }
+        }
+        None
     }
 
     /// Returns the classes defined in CMSL source, in the order in which stored state numbers them.

@@ -143,6 +143,7 @@ impl<'a> Checker<'a> {
         let (result, class, parameters) = (method.result, method.class, method.body.clone());
         self.check_sendable_method(id, declaration);
         let mut lower = Lower::new(self, source.scope, Some(class));
+        lower.method = Some(id);
         lower.has_this = true;
         lower.result = Some(result);
         lower.enter(parameters, declaration);

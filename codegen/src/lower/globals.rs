@@ -184,6 +184,9 @@ impl<'a> Checker<'a> {
 
     /// Lowers lengths and initial values of attributes.
     pub fn lower_fields(&mut self) {
+        for (id, size, scope) in std::mem::take(&mut self.old_lengths) {
+            self.program.fields[id.index()].length = self.fixed_length(Some(size), scope);
+        }
         for index in 0..self.field_sources.len() {
             let Some(&Some((_, declarator, scope))) = self.field_sources.get(index) else {
                 continue;

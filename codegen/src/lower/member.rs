@@ -87,7 +87,10 @@ impl<'a> Lower<'_, 'a> {
         name: &ast::Name,
         span: Span,
     ) -> Expr {
-        let Some(field) = self.checker.find_field(class, name.as_str()) else {
+        let Some(field) = self
+            .checker
+            .find_field_for(self.method, class, name.as_str())
+        else {
             let owner = self.checker.class_name(class).to_owned();
             let method = !self.checker.find_methods(class, name.as_str()).is_empty();
             let candidates = self.checker.member_names(class);

@@ -3,6 +3,7 @@
 use cmsl_parser::{Diagnostic, Span, ast};
 
 use super::{Lower, poison, typed};
+use crate::checker::FieldUse;
 use crate::checker::Symbol;
 use crate::codes::{classes, names};
 use crate::index::Entity;
@@ -48,7 +49,10 @@ impl<'a> Lower<'_, 'a> {
                 return self.local_value(id, span);
             }
             if let Some(class) = self.class {
-                if let Some(field) = self.checker.find_field(class, name.as_str()) {
+                if let Some(field) = self
+                    .checker
+                    .find_field_for(self.method, class, name.as_str())
+                {
                     let this = self.this(span);
                     return self.field_of(this, field, name);
                 }
@@ -130,6 +134,12 @@ impl<'a> Lower<'_, 'a> {
             return typed(poison(span).kind, Type::Poison, span);
         }
         self.facts.effects.reads_state = true;
+        let is_own = matches!(object.kind, ExprKind::This);
+        self.facts.fields.push(FieldUse {
+            field,
+            is_own,
+            span,
+        });
         typed(ExprKind::Field(Box::new(object), field), ty, span)
     }
 

@@ -39,6 +39,9 @@ impl<'a> Checker<'a> {
             ast::MemberKind::Constructor(function) => {
                 self.declare_constructor(class, function, member.doc.as_ref(), is_public, scope);
             }
+            ast::MemberKind::Method(function) if self.is_migration(function, scope) => {
+                self.declare_migration(class, function, member.doc.as_ref(), scope);
+            }
             ast::MemberKind::Method(function) => {
                 self.declare_method(class, function, member.doc.as_ref(), is_public, scope);
             }

@@ -10,6 +10,7 @@
 //! its oldest name, under which all versions of the program store it.
 
 mod file;
+pub mod migration;
 mod signature;
 mod types;
 
@@ -41,7 +42,7 @@ pub struct Present<'a> {
     pub line: Vec<&'a str>,
 }
 
-/// The migration of one stored attribute. The number is the attribute's index in the current class.
+/// The conversion of one stored attribute. The number is the attribute's index in the current class.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Step {
     /// The type is unchanged.
@@ -134,6 +135,16 @@ impl Misfit {
                 was,
                 is,
                 ..
+            } if let Some((migration, name)) = migration::old_attribute(name) => format!(
+                "class `{class}` was stored with `{was} {name}`, but the migration `{migration}` \
+                 reads `{is} {name}`"
+            ),
+            Self::Changed {
+                class,
+                name,
+                was,
+                is,
+                ..
             } => format!(
                 "class `{class}` was stored with `{was} {name}`, and now has `{is} {name}`, which \
                  is an incompatible type"
@@ -159,16 +170,19 @@ impl Misfit {
                 "write `was {name}` after the attribute that holds these values now, or `drop \
                  {name};` in the class to discard them"
             ),
-            Self::Changed { .. } => {
-                "restore the old type, and declare the new attribute under a different name"
-                    .to_owned()
+            Self::Changed { name, .. } if migration::old_attribute(name).is_some() => {
+                "give the parameter the type with which the attribute was stored".to_owned()
             }
+            Self::Changed { name, .. } => format!(
+                "restore the old type, or convert the values in a `migration` that has the old \
+                 `{name}` as its parameter"
+            ),
             Self::Unknown { .. } => "use the release that stored it".to_owned(),
         }
     }
 }
 
-/// Returns the migration of each stored attribute, in the order of `stored`.
+/// Returns the conversion of each stored attribute, in the order of `stored`.
 #[must_use]
 pub fn steps(class: &Present<'_>, stored: &[Declared<'_>]) -> Vec<Result<Step, Misfit>> {
     let found = places(class, stored);

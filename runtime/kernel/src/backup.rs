@@ -18,6 +18,7 @@ mod instant;
 mod manifest;
 mod memory;
 mod obstacles;
+mod rehearsal;
 mod rescue;
 mod restore;
 mod selection;

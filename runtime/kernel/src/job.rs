@@ -50,6 +50,8 @@ pub struct Job {
     pub(crate) service: Box<dyn Service>,
     pub(crate) environment: Environment,
     pub(crate) inline: bool,
+    /// Whether the job may run migrations, which can take all the memory that the host can spare.
+    pub(crate) migrates: bool,
     /// The local client that is waiting for the reply.
     pub(crate) caller: Option<ClientId>,
     pub(crate) calls_rust: bool,
@@ -159,7 +161,10 @@ impl Job {
     pub fn within(mut self, limits: CallLimits) -> Self {
         if !self.is_deterministic() {
             self.environment.limits = limits;
-            self.environment.limits.memory_bytes = limits.memory_bytes.min(self.spare_bytes);
+            self.environment.limits.memory_bytes = match self.migrates {
+                true => self.spare_bytes,
+                false => limits.memory_bytes.min(self.spare_bytes),
+            };
         }
         self
     }

@@ -251,6 +251,18 @@ impl<T: Class> Ref<T> {
         edit.perform(attribute_mut!(self.target, field, cx))
     }
 
+    /// Moves the value out of an old attribute, for its migration.
+    ///
+    /// # Errors
+    /// `null_reference`
+    pub fn take_old<C: Class, V: Value + Default, S: Holds<C> + ?Sized>(
+        &self,
+        field: Field<C, V>,
+        cx: &mut Context<S>,
+    ) -> Outcome<V> {
+        Ok(std::mem::take(attribute_mut!(self.target, field, cx)))
+    }
+
     /// Returns the reference as a `Ref<D>` if the object is of class `D`. Used to dispatch virtual
     /// methods.
     #[inline]

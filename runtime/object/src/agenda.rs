@@ -11,6 +11,7 @@ mod activity;
 mod blocks;
 mod encoding;
 mod loading;
+mod migration;
 mod notes;
 mod queues;
 pub(crate) mod targets;
@@ -21,6 +22,8 @@ pub(crate) use blocks::BlockChange;
 pub use blocks::{Lock, Progress, Record};
 pub(crate) use encoding::{prefix_changes, split_changes};
 pub(crate) use loading::LoadChange;
+pub(crate) use migration::MigrationChange;
+pub use migration::MigrationFailure;
 pub(crate) use notes::Notes;
 pub(crate) use queues::Queue;
 pub(crate) use timers::{Pending, check_timer};
@@ -117,6 +120,7 @@ pub(crate) enum Change {
     DeleteKey(Arc<Entry>),
     Block(BlockChange),
     Load(LoadChange),
+    Migration(MigrationChange),
 }
 
 /// One version of an agenda. Cloning takes constant time.
@@ -148,6 +152,7 @@ pub struct Agenda {
     /// `None` until the server has taken part in an atomic block with others.
     blocks: Option<Arc<blocks::Blocks>>,
     loading: loading::Loading,
+    migrating: migration::Migrating,
 }
 
 impl Agenda {
@@ -344,6 +349,7 @@ impl Agenda {
             Change::DeleteKey(deletion) => self.delete_key(deletion),
             Change::Block(change) => self.apply_to_blocks(change),
             Change::Load(change) => self.apply_to_load(change),
+            Change::Migration(change) => self.apply_to_migration(change),
         }
     }
 

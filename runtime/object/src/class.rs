@@ -5,6 +5,7 @@
 //! its index in that list, so a [`Field`] has the same number in every subclass.
 
 use super::graph::{Decoder, Encoder};
+use super::migration::Migration;
 use super::served::Check;
 use super::tracer::Tracer;
 use super::value::Value;
@@ -126,6 +127,21 @@ pub trait Class: Clone + Default + Send + Sync + 'static {
     fn attributes_mut<'a>(&'a mut self, each: &mut dyn FnMut(&'a mut dyn Attribute)) {
         let _ = each;
     }
+
+    /// Visits the fields that hold the arguments of migrations, starting with those of the base.
+    fn old_attributes<'a>(&'a self, each: &mut dyn FnMut(&'a dyn Attribute)) {
+        let _ = each;
+    }
+
+    /// Visits both the attributes and the old attributes mutably.
+    fn attributes_and_old_mut<'a>(
+        &'a mut self,
+        each: &mut dyn FnMut(&'a mut dyn Attribute),
+        each_old: &mut dyn FnMut(&'a mut dyn Attribute),
+    ) {
+        let _ = each_old;
+        self.attributes_mut(each);
+    }
 }
 
 /// The static description of a class.
@@ -142,6 +158,8 @@ pub struct ClassInfo {
     /// Pairs of an attribute's former and current name. The current name is empty if the attribute
     /// was removed.
     pub former: &'static [(&'static str, &'static str)],
+    /// The migrations that this class itself declares, in order.
+    pub migrations: &'static [Migration],
     /// The qualified former names of the class, newest first.
     pub was: &'static [&'static str],
     /// The indices of the attributes whose initial value is not zero.
@@ -189,6 +207,7 @@ impl ClassInfo {
             table: 0,
             attributes: &[],
             former: &[],
+            migrations: &[],
             was: &[],
             initialised: &[],
             inverses: &[],
@@ -251,6 +270,11 @@ impl ClassInfo {
     #[must_use]
     pub const fn formerly(self, former: &'static [(&'static str, &'static str)]) -> ClassInfo {
         ClassInfo { former, ..self }
+    }
+
+    #[must_use]
+    pub const fn with_migrations(self, migrations: &'static [Migration]) -> ClassInfo {
+        ClassInfo { migrations, ..self }
     }
 
     /// Sets the former names of the class.
@@ -366,6 +390,13 @@ pub trait Object: Any + Send + Sync {
     fn all<'a>(&'a self, each: &mut dyn FnMut(&'a dyn Attribute));
     /// Visits all attributes mutably, in the same order.
     fn all_mut<'a>(&'a mut self, each: &mut dyn FnMut(&'a mut dyn Attribute));
+    /// See [`Class::old_attributes`].
+    fn all_old<'a>(&'a self, each: &mut dyn FnMut(&'a dyn Attribute));
+    fn all_with_old_mut<'a>(
+        &'a mut self,
+        each: &mut dyn FnMut(&'a mut dyn Attribute),
+        each_old: &mut dyn FnMut(&'a mut dyn Attribute),
+    );
 }
 
 impl dyn Object {
@@ -417,6 +448,18 @@ impl<T: Class> Object for T {
 
     fn all_mut<'a>(&'a mut self, each: &mut dyn FnMut(&'a mut dyn Attribute)) {
         self.attributes_mut(each);
+    }
+
+    fn all_old<'a>(&'a self, each: &mut dyn FnMut(&'a dyn Attribute)) {
+        self.old_attributes(each);
+    }
+
+    fn all_with_old_mut<'a>(
+        &'a mut self,
+        each: &mut dyn FnMut(&'a mut dyn Attribute),
+        each_old: &mut dyn FnMut(&'a mut dyn Attribute),
+    ) {
+        self.attributes_and_old_mut(each, each_old);
     }
 }
 

@@ -7,7 +7,7 @@
 //! *This program* means the version that is running. If its class differs from the definition,
 //! attributes are matched by name: their order does not matter, new attributes are zero, and
 //! numeric types may be wider. Any other change is rejected with an error that names the class, the
-//! attribute and both types.
+//! attribute and both types, unless a [migration](crate::migration) reads the attribute.
 //!
 //! Messages (arguments and replies) carry definitions too, because different versions of a program
 //! may call each other. The reader of a message ignores attributes that it lacks.
@@ -17,6 +17,7 @@
 
 mod classes;
 mod origin;
+mod predating;
 mod types;
 
 use super::Damaged;
@@ -24,11 +25,13 @@ use super::class::ClassInfo;
 use super::graph::Decoder;
 use super::surplus::Surplus;
 pub(crate) use classes::Classes;
-use cmsl_base::schema::{Attribute, Misfit, Place, Schema, places, steps};
+use cmsl_base::schema::migration::{Migration, Mismatch, Pending};
+use cmsl_base::schema::{Attribute, Declared, Misfit, Place, Present, Schema, places, steps};
 pub(crate) use cmsl_base::schema::{Step, Type};
 use cmsl_base::wire::{Reader, Writer};
 pub(crate) use origin::stored;
-use origin::{present, text};
+use origin::{applied, present, text};
+pub(crate) use predating::Predating;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 pub(crate) use types::{convert, convert_edit, default_value, skip_value};
@@ -51,6 +54,8 @@ pub(crate) struct Definition {
     reading: Result<Option<Conversion>, String>,
     /// The attribute types, if this program lacks the class.
     foreign: Option<Vec<Type>>,
+    /// Whether `reading` is an error because of the migrations.
+    lacks_migration: bool,
 }
 
 /// The conversion from a stored definition to this program's version of the class.
@@ -65,6 +70,10 @@ pub(crate) struct Conversion {
     /// The stored attributes that this program lacks. Set only for a state, and only if the class
     /// has no new attribute and no other incompatible change.
     pub surplus: Option<Surplus>,
+    /// The stored attributes that a `drop` discards. Set only for a state.
+    pub dropped: Vec<String>,
+    /// Set if the objects of a state need migrations.
+    pub predating: Option<Predating>,
 }
 
 /// The origin of decoded objects.
@@ -94,7 +103,16 @@ pub(crate) struct Definitions {
 pub fn texts_of(schema: &Schema) -> Vec<String> {
     let own = schema.classes.iter().map(|class| {
         let attributes = class.attributes.iter();
-        text(class.stored_name(), attributes.map(Attribute::declared))
+        let migrations = class
+            .migrations
+            .iter()
+            .map(|(class, name)| (&**class, &**name));
+        let migrations = Vec::from_iter(migrations);
+        text(
+            class.stored_name(),
+            attributes.map(Attribute::declared),
+            &migrations,
+        )
     });
     Classes::of(&[]).texts().into_iter().chain(own).collect()
 }
@@ -114,7 +132,38 @@ pub fn described_class(code: &super::Code, name: &str) -> Option<(&'static Class
 }
 
 fn text_of(class: &ClassInfo) -> String {
-    text(class.stored_name(), present(class).attributes.into_iter())
+    let migrations = class.declared_migrations();
+    let migrations = Vec::from_iter(migrations.iter().map(|it| (it.class, it.name)));
+    text(
+        class.stored_name(),
+        present(class).attributes.into_iter(),
+        &migrations,
+    )
+}
+
+/// The parsed text of a definition.
+struct Stored<'a> {
+    attributes: Vec<Declared<'a>>,
+    applied: Vec<(&'a str, &'a str)>,
+}
+
+impl<'a> Stored<'a> {
+    fn parse(text: &'a str) -> Self {
+        let mut lines = text.split('\n');
+        let name = lines.next().unwrap_or_default();
+        Self {
+            attributes: stored(name, lines.clone()),
+            applied: applied(name, lines),
+        }
+    }
+
+    fn pending<'m>(
+        &self,
+        class: &Present<'_>,
+        migrations: &'m [Migration<'m>],
+    ) -> Result<Pending<'m>, Mismatch> {
+        Pending::of(migrations, &self.applied, &class.line)
+    }
 }
 
 impl Definition {
@@ -131,7 +180,12 @@ impl Definition {
                 .collect()
         };
         let foreign = class.map_or_else(types, |_| None);
-        let reading = class.map(|class| Conversion::new(class, lines, source));
+        let parsed = Stored::parse(&translated);
+        let reading = class.map(|class| Conversion::new(class, &parsed, source));
+        let lacks_migration = class.is_some_and(|class| {
+            let migrations = class.declared_migrations();
+            source == Source::State && parsed.pending(&present(class), &migrations).is_err()
+        });
         let missing = || match source {
             Source::State => format!(
                 "class `{name}` was stored, and this program has none of this name: declare it again, \
@@ -144,6 +198,7 @@ impl Definition {
             number: number.ok_or_else(missing),
             reading: reading.transpose(),
             foreign,
+            lacks_migration,
             translated: (translated != text).then_some(translated),
         }
     }
@@ -163,6 +218,11 @@ impl Definition {
         reading.map_err(|why| Damaged::unfit(why.as_str()))
     }
 
+    /// Returns `None` unless the objects of a state with this definition need migrations.
+    pub fn predating(&self) -> Option<&Predating> {
+        self.reading.as_ref().ok()?.as_ref()?.predating.as_ref()
+    }
+
     /// Returns the attribute types if this program lacks the class.
     pub fn foreign(&self) -> Option<&[Type]> {
         self.foreign.as_deref()
@@ -176,12 +236,48 @@ impl Definition {
 }
 
 impl Conversion {
-    fn new<'a>(
+    fn new(class: &'static ClassInfo, stored: &Stored<'_>, source: Source) -> Result<Self, String> {
+        let (present, migrations) = (present(class), class.declared_migrations());
+        if source == Source::Message {
+            let is_needed = |it: &&Migration<'_>| !stored.applied.contains(&(it.class, it.name));
+            return match migrations.iter().find(is_needed) {
+                Some(Migration { class, name, .. }) => Err(format!(
+                    "an object of class `{class}` comes from a program without the migration `{name}`"
+                )),
+                None => Self::of_attributes(class, &present, &stored.attributes, source),
+            };
+        }
+        let pending = stored.pending(&present, &migrations);
+        let pending = pending.map_err(|why| format!("{}: {}", why.what, why.advice))?;
+        let Some(first) = pending.indices.first().and_then(|it| migrations.get(*it)) else {
+            return Self::of_attributes(class, &present, &stored.attributes, source);
+        };
+        let present = pending.extend(present);
+        let mut conversion = Self::of_attributes(class, &present, &stored.attributes, source)?;
+        if let Some(surplus) = conversion.surplus {
+            return Err(surplus.reason);
+        }
+        // The migrations can give the new attributes their values.
+        conversion.warnings = predating::unfed(&present, first.name, &conversion.steps);
+        let (indices, stored) = (
+            pending.indices.clone(),
+            (&*stored.attributes, &*stored.applied),
+        );
+        conversion.predating = Some(Predating::new(indices, &present, stored, &conversion.steps));
+        Ok(conversion)
+    }
+
+    fn of_attributes(
         class: &'static ClassInfo,
-        lines: impl Iterator<Item = &'a str>,
+        present: &Present<'_>,
+        stored: &[Declared<'_>],
         source: Source,
     ) -> Result<Self, String> {
-        let steps = steps(&present(class), &stored(class.stored_name(), lines));
+        let steps = steps(present, stored);
+        let dropped = stored.iter().zip(&steps);
+        let dropped = dropped.filter(|(_, step)| matches!(step, Ok(Step::Dropped(_))));
+        let dropped = dropped.filter(|_| source == Source::State);
+        let dropped = dropped.map(|(was, _)| was.name.to_owned()).collect();
         let ignored = steps.iter().filter_map(|step| match step {
             Err(Misfit::Gone { class, name, .. }) => Some(format!(
                 "ignoring attribute `{name}` of class `{class}` in a message: this program has no \
@@ -199,7 +295,7 @@ impl Conversion {
             Source::Message => step.or_else(in_message),
         });
         let steps: Vec<Step> = steps.collect::<Result<_, String>>()?;
-        let new = (0..).zip(class.attributes);
+        let new = (0..).zip(&present.attributes);
         let new = new.filter(|(place, _)| steps.iter().all(|step| step.place() != Some(*place)));
         let objects = match source {
             Source::State => "stored objects",
@@ -208,19 +304,21 @@ impl Conversion {
         let initialised = new
             .clone()
             .filter(|(place, _)| class.initialised.contains(place));
-        warnings.extend(initialised.map(|(_, (name, _))| {
+        warnings.extend(initialised.map(|(_, Declared { name, .. })| {
             format!(
                 "the new attribute `{name}` of class `{}` is 0, empty or null in {objects}: they do not \
                  get its initial value",
                 class.name
             )
         }));
-        let new = new.filter_map(|(place, (_, ty))| Some((place, types::start(ty, ty)?)));
+        let new = new.filter_map(|(place, it)| Some((place, types::start(it.is, it.is)?)));
         Ok(Self {
             new: new.collect(),
             steps,
             warnings,
             surplus,
+            dropped,
+            predating: None,
         })
     }
 }
@@ -252,12 +350,16 @@ pub(crate) type DefaultAttribute = (usize, Vec<u8>);
 /// that kept an object in memory and one that decoded it from a snapshot could hold different
 /// values.
 fn begun(class: &'static ClassInfo, before: &str, after: &str) -> Vec<DefaultAttribute> {
-    let present = present(class);
-    let [before, after] = [before, after].map(|text| {
-        let mut lines = text.split('\n');
-        stored(lines.next().unwrap_or_default(), lines)
-    });
-    let [had, has] = [&before, &after].map(|stored| places(&present, stored));
+    let (present, migrations) = (present(class), class.declared_migrations());
+    let [before, after] = [before, after].map(Stored::parse);
+    let pending = [&before, &after].map(|stored| stored.pending(&present, &migrations));
+    let [Ok(was_pending), Ok(is_pending)] = &pending else {
+        // No object can be read with such a definition.
+        return Vec::new();
+    };
+    let had = places(&was_pending.extend(present.clone()), &before.attributes);
+    let (present, after) = (is_pending.extend(present), after.attributes);
+    let has = places(&present, &after);
     let all = (0..).zip(&present.attributes);
     let begun = all.filter_map(|(place, now)| {
         let at = Place::At(place);
@@ -356,6 +458,12 @@ impl Definitions {
         found
     }
 
+    /// Returns the last definition of a class among the first `count`.
+    pub fn latest(&self, class: u32, count: usize) -> Option<&Arc<Definition>> {
+        let end = count.min(self.last.get(&class)? + 1);
+        (self.all.get(..end)?.iter()).rfind(|it| it.number.as_ref() == Ok(&class))
+    }
+
     /// Whether the last definition of every stored class is that of this program.
     pub fn are_all_own(&self) -> bool {
         self.changed().next().is_none()
@@ -367,7 +475,10 @@ impl Definitions {
     pub fn pending_resets(&self) -> Vec<(u32, Vec<DefaultAttribute>)> {
         let changed = self.changed().filter_map(|(number, last)| {
             let (class, own) = (self.classes.at(number)?, self.classes.definition(number)?);
-            Some((number, begun(class, last.translated(), &own.text)))
+            let mut begun = begun(class, last.translated(), &own.text);
+            // The old attributes keep their values until the migration has run.
+            begun.retain(|(place, _)| *place < class.attributes.len());
+            Some((number, begun))
         });
         changed.collect()
     }
@@ -395,12 +506,15 @@ impl Definitions {
         }
     }
 
-    /// Returns, by class number, the warnings for stored definitions that differ from this
-    /// program's.
-    pub fn warnings(&self) -> BTreeMap<u32, Vec<String>> {
+    /// Returns, by class number, the warnings and the dropped attributes of the stored definitions that
+    /// have any.
+    pub fn warnings(&self) -> BTreeMap<u32, (Vec<String>, Vec<String>)> {
         let changed = self.changed().filter_map(|(number, last)| {
-            let warnings = &last.reading().ok()??.warnings;
-            (!warnings.is_empty()).then(|| (number, warnings.clone()))
+            let Conversion {
+                warnings, dropped, ..
+            } = last.reading().ok()??;
+            (warnings.len() + dropped.len() > 0)
+                .then(|| (number, (warnings.clone(), dropped.clone())))
         });
         changed.collect()
     }
@@ -433,6 +547,13 @@ impl Definitions {
             number,
             begun(class, before.translated(), definition.translated()),
         ))
+    }
+
+    /// Returns the class of the newest definition and the error, if this program lacks one of its
+    /// migrations.
+    pub fn unknown_migration(&self) -> Option<(u32, Damaged)> {
+        let newest = self.all.last().filter(|it| it.lacks_migration)?;
+        Some((newest.number().ok()?, newest.reading().err()?))
     }
 
     /// Writes a reference to a class of this program: the index of its definition plus one, or on

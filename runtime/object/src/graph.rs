@@ -23,7 +23,7 @@ pub use decoder::Decoder;
 
 use super::class::Object;
 use super::definition::{Classes, Definitions};
-use super::heap::{AttributeChecksums, Heap, Pending};
+use super::heap::{AttributeChecksums, Heap, Pending, Unmigrated};
 use super::reference::{Handle, Item, Ref, Server, Target};
 use super::remote::keyed::KeyedServer;
 use super::value::Text;
@@ -86,6 +86,10 @@ pub struct Encoder {
     pub(crate) refuses_externs: bool,
     /// Per-attribute checksums, computed only when the whole state is encoded.
     pub(crate) parts: Option<AttributeChecksums>,
+    /// In a snapshot, the classes whose objects are written as they were before a migration.
+    pub(crate) unmigrated: Unmigrated,
+    /// The references to the definitions that have been written for those classes.
+    unmigrated_places: BTreeMap<u32, usize>,
 }
 
 /// A position in an encoder's output, to which it can return.
@@ -145,6 +149,8 @@ impl Encoder {
             futures: Vec::new(),
             refuses_externs: false,
             parts: None,
+            unmigrated: Unmigrated::new(),
+            unmigrated_places: BTreeMap::new(),
         }
     }
 
@@ -366,6 +372,26 @@ impl Encoder {
         is_new
     }
 
+    /// Appends the class and the attributes of an object, if it still needs a migration.
+    #[inline]
+    fn write_unmigrated(&mut self, class: u32, object: &dyn Object) -> bool {
+        let definition = self.unmigrated.get(&class).cloned();
+        let Some(predating) = definition.as_ref().and_then(|it| it.predating()) else {
+            return false;
+        };
+        match self.unmigrated_places.get(&class) {
+            Some(place) => self.out.length(*place),
+            None => {
+                self.out.length(0);
+                self.out.str(&predating.text);
+                let place = self.definitions.define_next(&predating.text);
+                self.unmigrated_places.insert(class, place);
+            }
+        }
+        predating.encode(object, self);
+        true
+    }
+
     /// Appends the referenced objects and all objects reachable from them, and returns the bytes.
     ///
     /// # Errors
@@ -398,6 +424,9 @@ impl Encoder {
             last = Some((name, class));
             if let Naming::State { .. } = self.naming {
                 self.out.varint(handle.id);
+            }
+            if self.write_unmigrated(class, object) {
+                continue;
             }
             self.class(class);
             match self.parts.take() {

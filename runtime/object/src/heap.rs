@@ -12,6 +12,7 @@
 //! | [`command`] | Undo records, and the delta of a command |
 //! | [`load`] | Applying deltas and loading snapshots |
 //! | [`merge`] | Applying the deltas of all cells of a register |
+//! | [`migration`] | The objects that still need a migration |
 //! | [`partition`] | The root of a partition of a keyed server |
 //! | [`images`] | The copies with which a prepared atomic block can be undone |
 //! | [`frozen`] | Snapshots and hashes of the committed state |
@@ -36,6 +37,7 @@ mod images;
 mod load;
 mod marking;
 mod merge;
+mod migration;
 mod partition;
 mod slots;
 
@@ -44,6 +46,7 @@ pub use collector::{Collector, collect_eagerly};
 pub(crate) use command::{CLASS, DEFINED, NoDelta, ROOT, Retention, Writes};
 pub(crate) use frozen::{AttributeChecksums, Committed};
 pub use marking::{Garbage, Marking};
+pub(crate) use migration::Unmigrated;
 pub(crate) use partition::{PARTITION_NUMBER, Partition};
 
 use super::class::{Class as _, ClassInfo, Object};
@@ -85,6 +88,9 @@ pub struct Heap<S: ?Sized = dyn Store> {
     /// The classes of the program version that stored this server's data under CMSL release 0.1.0,
     /// by class number. Empty if the program has not been edited since.
     pub(crate) first: Arc<[Arc<Definition>]>,
+    /// The definitions of decoded objects that predate a migration. They count only for a class that
+    /// `definitions` lacks, because release 0.1.0 has stored its objects.
+    undefined: Unmigrated,
     root: Option<Handle>,
     images: AllImages,
     /// The block for which transactions keep images.
@@ -207,6 +213,7 @@ impl<S: Store + Default> Heap<S> {
             definitions: Definitions::none(&classes),
             classes,
             first: Arc::new([]),
+            undefined: Unmigrated::new(),
             root: None,
             images: AllImages::default(),
             preparing: None,

@@ -53,6 +53,7 @@ mod host;
 pub mod limits;
 mod loan;
 pub mod log;
+mod migration;
 mod observe;
 pub mod output;
 #[warn(missing_docs)]
@@ -83,7 +84,7 @@ pub mod value;
 mod warnings;
 
 pub use agenda::{Activity, Agenda, CallTarget, after, cancel, every};
-pub use agenda::{Lock, Progress, Record, WAITING_MAX};
+pub use agenda::{Lock, MigrationFailure, Progress, Record, WAITING_MAX};
 pub use blob_store::{BLOB_STORE, DEFAULT_CONSTRUCTOR, blob_error_text, layout_of};
 pub use blob_store::{map_in, with_map};
 pub use call::bad_cast;
@@ -111,6 +112,7 @@ pub use header::{Executors, Timing};
 pub use heap::{Collector, Garbage, Marking, collect_eagerly};
 pub use host::Host;
 pub use loan::{Loan, Sequence};
+pub use migration::Migration;
 pub use parameters::{append_names, append_trailer};
 pub use positions::Positions;
 pub use program::{Program, ServerClass, Start};
@@ -131,6 +133,7 @@ pub use replies::ReplyUsage;
 pub use served::{Served, ServerObject};
 pub use server::blocks::LockEvents;
 pub use server::keep_second_copies;
+pub use server::migration::SWITCH;
 pub use server::waiting::ticks::timers_per_tick;
 use service::summary_of;
 pub use service::{

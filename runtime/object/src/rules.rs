@@ -17,7 +17,7 @@ use super::class::{ClassInfo, Object};
 use super::definition::RULES_MARK;
 use super::heap::Heap;
 use super::reference::Handle;
-use super::tracer::trace_value;
+use super::tracer::{trace_object, trace_value};
 use cmsl_base::schema::Type;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -46,7 +46,7 @@ fn invariant_line(class: &ClassInfo, hash: u64) -> String {
 }
 
 /// Returns the classes whose objects a server's state can hold. The result may contain duplicates.
-fn storable<'a>(server: &'a ClassInfo, classes: &'a [ClassInfo]) -> Vec<&'a ClassInfo> {
+pub(crate) fn storable<'a>(server: &'a ClassInfo, classes: &'a [ClassInfo]) -> Vec<&'a ClassInfo> {
     let mut families: BTreeMap<&str, Vec<&ClassInfo>> = BTreeMap::new();
     for class in classes {
         for base in (class.blank)().line() {
@@ -68,13 +68,12 @@ fn storable<'a>(server: &'a ClassInfo, classes: &'a [ClassInfo]) -> Vec<&'a Clas
     found
 }
 
-/// Returns the handles in the attribute at index `place`, or in all attributes if `place` is
-/// `None`.
-pub(crate) fn references(object: &dyn Object, place: Option<usize>) -> Vec<Handle> {
+/// Returns the handles in the attribute at index `place`.
+pub(crate) fn references(object: &dyn Object, place: usize) -> Vec<Handle> {
     let mut handles = Vec::new();
     let mut number = 0;
     object.all(&mut |attribute| {
-        if place.is_none_or(|place| place == number) {
+        if place == number {
             trace_value(attribute, &mut |handle| handles.push(handle));
         }
         number += 1;
@@ -106,12 +105,18 @@ impl Heap {
         let (present, before) = (Copies::new(), self.before_images());
         let objects = self.reachable(&present);
         let mut inverses = BTreeSet::new();
-        for &number in objects.keys() {
+        for (&number, handles) in &objects {
             let Some(class) = self.class_at(number) else {
                 continue;
             };
-            for warning in outdated.get(&number).into_iter().flatten() {
-                self.warnings.add(warning);
+            let (warnings, dropped) = outdated.get(&number).cloned().unwrap_or_default();
+            warnings.iter().for_each(|it| self.warnings.add(it));
+            for name in dropped {
+                let (class, count) = (class.name, handles.len());
+                let values = if count == 1 { "value" } else { "values" };
+                self.warnings.add(&format!(
+                    "`drop {name}` in class `{class}` discards {count} stored {values}"
+                ));
             }
             for (hash, text) in class.invariants {
                 if recorded.is_some() && !known.contains(&*invariant_line(class, *hash)) {
@@ -182,7 +187,7 @@ impl Heap {
                 && let Some(object) = self.object(*copies.get(&handle.id).unwrap_or(&handle))
                 && let Some(class) = self.class_number(object.class_name())
             {
-                open.extend(references(object, None));
+                trace_object(object, &mut |next| open.push(next));
                 objects.entry(class).or_default().push(handle);
             }
         }
@@ -206,7 +211,7 @@ impl Heap {
                 let pairs = links.entry((own, other)).or_default();
                 for handle in handles {
                     let object = self.object(*copies.get(&handle.id).unwrap_or(handle));
-                    let members = object.map(|it| references(it, Some(place)));
+                    let members = object.map(|it| references(it, place));
                     let members = members.into_iter().flatten();
                     pairs.extend(members.map(|member| (handle.id, member.id)));
                 }

@@ -55,10 +55,10 @@ pub trait Served: Class {
     }
 }
 
-/// A generated function that evaluates the invariants of a class.
+/// A generated function that evaluates the invariants of an object, or runs a migration on it.
 pub type Check = fn(Subject<'_>) -> Outcome<()>;
 
-/// An object whose invariants are to be evaluated, with the context of its heap.
+/// The object for a [`Check`], with the context of its heap.
 pub struct Subject<'a>(Handle, &'a mut dyn Any);
 
 impl Subject<'_> {

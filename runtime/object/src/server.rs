@@ -9,6 +9,7 @@
 pub(crate) mod blocks;
 mod keys;
 pub(crate) mod loading;
+pub(crate) mod migration;
 pub(crate) mod portable;
 mod repetitions;
 mod second_copy;
@@ -46,6 +47,7 @@ use loading::INSTALLATION;
 use portable::Portable;
 use repetitions::Expected;
 use second_copy::SecondCopy;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The origin of a call.
@@ -87,6 +89,9 @@ pub(crate) struct Replica {
     second_copy: Option<SecondCopy>,
     lock_events: LockEvents,
     decided_reply: Option<DecidedReply>,
+    prepared: Option<migration::Prepared>,
+    /// Lines for the log about the migrations of the latest execution.
+    migration_notes: Vec<String>,
 }
 
 impl Replica {
@@ -128,6 +133,8 @@ impl Replica {
             second_copy: None,
             lock_events: LockEvents::default(),
             decided_reply: None,
+            prepared: None,
+            migration_notes: Vec::new(),
         }
     }
 
@@ -209,6 +216,12 @@ impl Replica {
     /// Applies the changes of the agenda and of the objects in another replica's delta.
     fn apply_changes(&mut self, delta: &[u8]) -> Result<(), Damaged> {
         let (changes, delta) = split_changes(delta)?;
+        let staged = (delta == migration::SWITCH)
+            .then(|| self.staged_delta())
+            .transpose()?;
+        let delta = staged.as_deref().unwrap_or(delta);
+        // Another replica leads now.
+        self.prepared = None;
         let earlier = changes.iter().filter_map(|change| match change {
             Change::Objects(delta) => Some(delta.as_slice()),
             _ => None,
@@ -249,6 +262,9 @@ impl Replica {
         let is_listed = |it: Surplus| it.attributes.iter().all(|one| listed.contains(one));
         if !self.surplus().is_none_or(is_listed) {
             return self.without_effect("it has other attributes to drop");
+        }
+        if self.is_unmigrated() {
+            return self.without_effect("it needs a migration of this program");
         }
         match self
             .dispatch
@@ -359,6 +375,7 @@ impl Service for Replica {
         );
         self.has_survived_interrupt = false;
         self.lock_events = LockEvents::default();
+        self.migration_notes.clear();
         let mut execution = self.execute_any(call, environment);
         self.check_command(&execution.delta);
         self.agendas.push();
@@ -386,6 +403,18 @@ impl Service for Replica {
 
     fn take_lock_events(&mut self) -> LockEvents {
         std::mem::take(&mut self.lock_events)
+    }
+
+    fn needs_migration(&self) -> bool {
+        self.heap().is_unmigrated_when_committed()
+    }
+
+    fn take_migration_notes(&mut self) -> Vec<String> {
+        std::mem::take(&mut self.migration_notes)
+    }
+
+    fn rehearse_migrations(&mut self) -> Result<BTreeSet<String>, String> {
+        self.migrate_copy()
     }
 
     fn runs_program(&self) -> bool {
@@ -585,7 +614,7 @@ impl Service for Replica {
         let mut restored = self.blank_dispatch();
         restored.context_mut().heap_mut().load_snapshot(snapshot)?;
         self.dispatch = restored;
-        self.second_copy = None;
+        (self.second_copy, self.prepared) = (None, None);
         self.replies = replies;
         self.agendas = Agendas::restored(agenda);
         self.headers = Headers::restored(header.unwrap_or_default());

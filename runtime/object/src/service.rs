@@ -18,6 +18,7 @@ use cmsl_client::blob::{Census, Coder};
 use cmsl_client::message::Digest;
 use cmsl_protocol::Settings;
 pub use cmsl_protocol::Verdict;
+use std::collections::BTreeSet;
 use std::fmt;
 
 /// Maximum size of a call with its arguments.
@@ -249,6 +250,24 @@ pub trait Service: Send {
     /// Returns what the latest execution has had to do with the locks of atomic blocks.
     fn take_lock_events(&mut self) -> crate::LockEvents {
         crate::LockEvents::default()
+    }
+
+    /// Whether the committed state predates a migration of this program.
+    fn needs_migration(&self) -> bool {
+        false
+    }
+
+    /// Returns lines for the log about the progress of migrations in the latest execution.
+    fn take_migration_notes(&mut self) -> Vec<String> {
+        Vec::new()
+    }
+
+    /// Runs the pending migrations on a restored copy of a state, and returns their names.
+    ///
+    /// # Errors
+    /// The reason why a migration has failed.
+    fn rehearse_migrations(&mut self) -> Result<BTreeSet<String>, String> {
+        Ok(BTreeSet::new())
     }
 
     /// Whether the methods are CMSL code, as opposed to those of the directory or of a blob store.

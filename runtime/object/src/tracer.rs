@@ -25,4 +25,5 @@ pub(crate) fn trace_value(value: &dyn Attribute, visit: &mut dyn FnMut(Handle)) 
 
 pub(crate) fn trace_object(object: &dyn Object, visit: &mut dyn FnMut(Handle)) {
     object.all(&mut |attribute| trace_value(attribute, visit));
+    object.all_old(&mut |attribute| trace_value(attribute, visit));
 }

@@ -17,13 +17,16 @@ impl Compared<'_> {
     /// Returns the diagnostics for the attributes of the deployed class `old`, which corresponds to
     /// class `id` of the edited program.
     pub(super) fn attributes(&self, old: &Deployed<'_>, id: ClassId) -> Vec<Diagnostic> {
-        let fields = self.fields_of(id);
+        let Ok(pending) = &old.pending else {
+            return Vec::new();
+        };
+        let (fields, is_migrated) = (self.fields_with_old(id), !pending.is_empty());
         let (mut found, mut new) = (Vec::new(), Vec::new());
-        for (place, &field) in fields.iter().enumerate() {
+        for (place, field) in self.fields_of(id).into_iter().enumerate() {
             match old.attribute_at(place) {
                 Some(before) => found.extend(self.new_inverse(old, before, field)),
                 None => {
-                    found.extend(self.initial_value(old, field));
+                    found.extend(self.initial_value(old, field).filter(|_| !is_migrated));
                     new.push(self.program.field(field));
                 }
             }
@@ -47,7 +50,7 @@ impl Compared<'_> {
                 new: &new,
             };
             let refused = self.stored(&change).filter(|_| old.class.is_stored);
-            found.extend(refused.or_else(|| self.exchanged(old, &change)));
+            found.extend(refused.or_else(|| self.exchanged(old, &change).filter(|_| !is_migrated)));
         }
         found
     }
@@ -146,8 +149,7 @@ impl Compared<'_> {
             self.program.class_name(field.class),
             field.name
         );
-        let help = "it is 0, empty or `null` in those objects; set it in a method after the \
-                    upgrade";
+        let help = "it is 0, empty or `null` in those objects; set it in a `migration`";
         Some(Diagnostic::new(INITIAL_VALUE_UNUSED, field.span, what).help(help))
     }
 

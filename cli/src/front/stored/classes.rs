@@ -46,6 +46,14 @@ impl Compared<'_> {
             _ if protocol == "backoff" && class.calls_servers => {
                 (class.span, "it uses other servers".to_owned())
             }
+            _ if protocol == "backoff"
+                && let Some(it) = self.program.migration_in_state(id) =>
+            {
+                (
+                    it.span,
+                    format!("its state has the migration `{}`", it.name),
+                )
+            }
             _ if all_execute && (class.calls_rust || class.holds_rust) => {
                 (class.span, "it uses `extern` code or objects".to_owned())
             }

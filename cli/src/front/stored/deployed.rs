@@ -6,6 +6,7 @@
 
 use cmsl_codegen::ir::{ClassId, ClassKind, FieldId, Program};
 use cmsl_parser::Span;
+use cmsl_runtime::schema::migration::{Migration, Mismatch, Pending};
 use cmsl_runtime::schema::{
     self, Attribute, Class, Declared, Misfit, Present, Schema, Step, Type, with_class_names,
 };
@@ -41,9 +42,11 @@ pub(super) struct Deployed<'a> {
     pub id: Option<ClassId>,
     /// Its base classes. A schema from release 0.2.0 reveals only bases that declare attributes.
     pub bases: BTreeSet<&'a str>,
-    /// For each of its attributes, how the stored values are migrated to the edited class, or why
+    /// For each of its attributes, how the stored values are converted for the edited class, or why
     /// they cannot be. Empty if the class was removed.
     pub steps: Vec<Result<Step, Misfit>>,
+    /// The indices of the edited class's migrations that its objects have not had.
+    pub pending: Result<Vec<usize>, Mismatch>,
     /// Whether callers can send its objects to servers.
     pub is_argument: bool,
     /// Whether callers can receive its objects from servers.
@@ -102,8 +105,9 @@ impl<'a> Compared<'a> {
 
     fn add(&mut self, class: &'a Class, stored_names: &BTreeMap<String, String>) {
         let id = self.present.get(class.stored_name()).copied();
-        let steps = id.map_or(Vec::new(), |id| self.steps(class, id, stored_names));
-        let fields = id.map_or(Vec::new(), |id| self.fields_of(id));
+        let read = |id| self.steps(class, id, stored_names);
+        let (steps, pending) = id.map_or((Vec::new(), Ok(Vec::new())), read);
+        let fields = id.map_or(Vec::new(), |id| self.fields_with_old(id));
         for (attribute, step) in class.attributes.iter().zip(&steps) {
             let place = step.as_ref().ok().and_then(Step::place);
             let Some(field) = place.and_then(|place| fields.get(place)) else {
@@ -123,19 +127,20 @@ impl<'a> Compared<'a> {
             id,
             bases: bases.filter(|base| *base != class.stored_name()).collect(),
             steps,
+            pending,
             is_argument: false,
             is_result: false,
         });
     }
 
-    /// Returns the migration step for each attribute of a deployed class, using the same rules as
-    /// the hosts.
+    /// Returns the step for each attribute of a deployed class, using the same rules as
+    /// the hosts. Also returns the pending migrations.
     fn steps(
         &self,
         class: &Class,
         id: ClassId,
         stored_names: &BTreeMap<String, String>,
-    ) -> Vec<Result<Step, Misfit>> {
+    ) -> (Vec<Result<Step, Misfit>>, Result<Vec<usize>, Mismatch>) {
         let rename = |name: &str| stored_names.get(name).map(String::as_str);
         let stored = class.attributes.iter().map(|one| {
             let owner = rename(&one.class).unwrap_or(&one.class).to_owned();
@@ -154,7 +159,30 @@ impl<'a> Compared<'a> {
             attributes: declared(&attributes),
             former: declared(&former),
         };
-        schema::steps(&present, &declared(&stored))
+        let all = self.program.migrations(id).into_iter();
+        let all = Vec::from_iter(all.map(|(owner, it)| {
+            (
+                self.program.stored_class_name(owner),
+                it,
+                self.program.old_attributes(it),
+            )
+        }));
+        let migrations = Vec::from_iter(all.iter().map(|(class, it, old)| Migration {
+            class,
+            name: &it.name,
+            old: old.iter().map(|(name, ty)| (&**name, &**ty)).collect(),
+            is_retired: it.method.is_none(),
+        }));
+        let applied = class.migrations.iter();
+        let applied = applied.map(|(owner, name)| (rename(owner).unwrap_or(owner), &**name));
+        match Pending::of(&migrations, &Vec::from_iter(applied), &present.line) {
+            Ok(pending) => {
+                let steps = schema::steps(&pending.extend(present), &declared(&stored));
+                (steps, Ok(pending.indices))
+            }
+            // The errors about the attributes would only follow from this one.
+            Err(mismatch) => (Vec::new(), Err(mismatch)),
+        }
     }
 
     /// Marks the classes whose objects are copied in arguments, results and exceptions.
@@ -217,6 +245,13 @@ impl<'a> Compared<'a> {
     /// Returns the attributes of a class of the edited program, inherited ones first.
     pub fn fields_of(&self, id: ClassId) -> Vec<FieldId> {
         self.program.stored_fields(self.program.class(id))
+    }
+
+    /// Returns the attributes of a class, followed by the old attributes of its migrations.
+    pub fn fields_with_old(&self, id: ClassId) -> Vec<FieldId> {
+        let migrations = self.program.migrations(id).into_iter();
+        let old = migrations.flat_map(|(_, it)| it.old.iter().copied());
+        self.fields_of(id).into_iter().chain(old).collect()
     }
 
     /// Returns the location for a diagnostic that concerns no particular declaration.

@@ -71,6 +71,8 @@ pub struct Class {
     pub bases: Vec<String>,
     /// The attributes, inherited ones first.
     pub attributes: Vec<Attribute>,
+    /// The migrations, inherited ones first. Each has the stored name of its class, and its own name.
+    pub migrations: Vec<(String, String)>,
     /// The invariants, including inherited ones.
     pub invariants: Vec<Invariant>,
     /// The public constructors of a server class.
@@ -286,7 +288,9 @@ impl Class {
             let hash = u64::from_str_radix(value.get("hash")?.as_str()?, 16).ok()?;
             Some(Invariant { text, hash })
         };
+        let migration = |value: &Value| Some((word(value, "class")?, word(value, "name")?));
         Some(Self {
+            migrations: items(value, "migrations", migration)?,
             is_stored: value.get("stored")? == &Value::Bool(true),
             is_server: is_true(value, "server"),
             is_in_blocks: is_true(value, "in_blocks"),
@@ -311,6 +315,9 @@ impl Class {
             let hash = format!("{hash:016x}");
             Json::object([("text", text.into()), ("hash", hash.into())]).on_one_line()
         });
+        let migrations = self.migrations.iter().map(|(class, name)| {
+            Json::object([("class", class.into()), ("name", name.into())]).on_one_line()
+        });
         let names = |names: &[String]| Json::array(names).on_one_line();
         let calls = |calls: &[Method]| Json::array(calls.iter().map(Method::to_json));
         // Each key, whether it is written, and its value.
@@ -332,6 +339,11 @@ impl Class {
                 calls(&self.key_constructors),
             ),
             ("attributes", true, Json::array(attributes)),
+            (
+                "migrations",
+                !self.migrations.is_empty(),
+                Json::array(migrations),
+            ),
             (
                 "invariants",
                 !self.invariants.is_empty(),

@@ -40,6 +40,7 @@ import { byId, element, load } from "./page.js";
  * @property {string | null} blocked
  * @property {string[]} overdue_locks
  * @property {string[]} timer_problems
+ * @property {string | null} migration_failure
  * @property {boolean} state_lost
  * @property {boolean} fenced
  *
@@ -100,7 +101,9 @@ function tolerance(server) {
 
 /** @type {(server: Server) => "good" | "weak" | "bad"} */
 const health = (server) =>
-  server.blocked || server.overdue_locks.length + server.timer_problems.length > 0 ? "bad" : tolerance(server);
+  server.blocked || server.migration_failure || server.overdue_locks.length + server.timer_problems.length > 0
+    ? "bad"
+    : tolerance(server);
 
 /** @type {(server: Server) => Content[]} */
 function serverState(server) {
@@ -112,7 +115,8 @@ function serverState(server) {
   const word = server.blocked && server.state === "available" ? "blocked" : server.state.replace("_", " ");
   const loss = server.state_lost && "It was not durable, and has lost its state. Delete it with `kernel delete`.";
   const fence = server.fenced && "It is fenced, because its atomic blocks were decided without it. See `kernel readmit`.";
-  const problems = [loss, fence, server.blocked, ...server.overdue_locks, ...server.timer_problems, ...notes];
+  const stopped = [loss, fence, server.blocked, server.migration_failure];
+  const problems = [...stopped, ...server.overdue_locks, ...server.timer_problems, ...notes];
   return [span(word === "available" ? "good" : "bad", word), ...problems.map((note) => note && small("weak", note))];
 }
 
@@ -175,6 +179,7 @@ function show(status) {
     ...finding(servers.filter((it) => tolerance(it) === "bad").length, "bad", "servers unavailable"),
     ...finding(servers.filter((it) => it.blocked).length, "bad", "servers blocked"),
     ...finding(servers.filter((it) => it.overdue_locks.length > 0).length, "bad", "servers with overdue locks"),
+    ...finding(servers.filter((it) => it.migration_failure).length, "bad", "servers with failed migrations"),
     ...finding(servers.filter((it) => it.timer_problems.length > 0).length, "bad", "servers with failing timers"),
     ...finding(servers.filter((it) => tolerance(it) === "weak").length, "weak", "servers with less tolerance"),
   ];

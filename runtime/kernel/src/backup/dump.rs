@@ -27,6 +27,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+const MIGRATED: &str =
+    "note: some data predates migrations of this program; the dump has it as it is after them";
+
 /// The data that a dump is taken from.
 #[derive(Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -175,7 +178,7 @@ impl<'a> Dump<'a> {
             file: BufWriter::new(io::stdout().lock()),
             is_closed: false,
         };
-        let mut writer = DumpWriter::begin(&mut output, &mut origin, self.program.name, cluster);
+        let mut writer = DumpWriter::begin(&mut output, &mut origin, self.program, cluster);
         let servers = entries.iter().filter(|it| listed(it).id == it.id);
         for entry in servers.clone() {
             writer.declare(
@@ -230,6 +233,15 @@ impl<'a> Dump<'a> {
                 }
             }
             let title = title(entry);
+            let migrated = state.migrate().map_err(|why| {
+                refusal(
+                    entry,
+                    &format!("{why}. The previous program can dump the old state"),
+                )
+            })?;
+            if !migrated.is_empty() && !remarks.iter().any(|it| it == MIGRATED) {
+                remarks.push(MIGRATED.to_owned());
+            }
             remarks.extend(
                 state
                     .warnings()

@@ -155,19 +155,19 @@ pub(super) fn part_of(
     part.map_err(|why| Failed::new(format_args!("{server} ({name}): {why}")))
 }
 
-/// Checks that this program can load a server's state. Returns its agenda.
+/// Checks that this program can load a server's state. Returns the loaded state.
 pub(super) fn check(
     program: &Program,
     entry: &Entry,
     state: &Part,
-) -> Result<Option<Arc<Agenda>>, Failed> {
+) -> Result<Box<dyn cmsl_object::Service>, Failed> {
     let (server, class) = (entry.id, &entry.class);
     let missing = || Failed::new(unknown_class(server, class));
     let known = program.class(class).ok_or_else(missing)?;
     let mut service = known.blank_for(state);
     let read = service.restore(state).and_then(|()| service.review());
     read.map_err(|why| Failed::new(format_args!("{server} ({class}): {why}")))?;
-    Ok(service.agenda())
+    Ok(service)
 }
 
 /// Finds the atomic blocks that hold locks, although their homes have no records of them. A backup of one
@@ -230,7 +230,9 @@ impl<'a> Restoration<'a> {
                 ))
             })?;
             let state = entry.policy().state_in(&part_of(program, whole, entry)?);
-            if let Some(agenda) = check(program, entry, &state.map_err(unreadable(*server))?)? {
+            if let Some(agenda) =
+                check(program, entry, &state.map_err(unreadable(*server))?)?.agenda()
+            {
                 orphans.add(*server, &agenda);
             }
             if entry.layout().is_some() {

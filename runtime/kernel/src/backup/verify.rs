@@ -1,10 +1,11 @@
 //! `BIN kernel verify`: checks that this program can load the servers of a backup or of a running
-//! cluster. Nothing is written.
+//! cluster, and runs its migrations on a copy of them. Nothing is written.
 
 use super::fetch::download;
 use super::hosts::catalogue;
 use super::memory::MemoryBackup;
-use super::restore::{Restoration, check, open_for};
+use super::rehearsal::Rehearsal;
+use super::restore::{Restoration, open_for, part_of, unreadable};
 use super::{BackupOptions, Failed, OldTokens, Sink, Source, byzantine, counted, print_remarks};
 use crate::directory::Catalogue;
 use cmsl_base::identity::{HostId, ServerId};
@@ -18,10 +19,10 @@ use std::time::Duration;
 /// # Errors
 /// Returns the reason why the file could not be restored.
 pub fn verify_file(program: &Program, file: &Path) -> Result<String, Failed> {
-    let count = counted(check_whole(program, &open_for(program, file)?)?);
-    let file = file.display();
+    let (count, rehearsal) = check_whole(program, &open_for(program, file)?)?;
+    let (file, count, rehearsed) = (file.display(), counted(count), rehearsal.finish());
     Ok(format!(
-        "{file} is intact, and this program can read its {count}"
+        "{file} is intact, and this program can read its {count}{rehearsed}"
     ))
 }
 
@@ -34,13 +35,14 @@ pub fn verify_cluster(
     cluster: &Contact,
     wait: Option<Duration>,
 ) -> Result<String, Failed> {
-    let count = if cluster.configuration.is_some() {
+    let (count, rehearsal) = if cluster.configuration.is_some() {
         check_whole(program, &MemoryBackup::download(cluster, None, wait)?)?
     } else {
         let checker = || Checker {
             program,
             catalogue: Catalogue::default(),
             part: None,
+            rehearsal: Rehearsal::default(),
         };
         let options = BackupOptions {
             wait,
@@ -48,16 +50,36 @@ pub fn verify_cluster(
         };
         let mut downloaded = download(cluster, None, &options, |_| Ok(checker()))?;
         downloaded.sink.check_part()?;
-        downloaded.servers
+        let Checker {
+            catalogue,
+            rehearsal,
+            ..
+        } = downloaded.sink;
+        rehearsal.check_version(catalogue.version.active)?;
+        (downloaded.servers, rehearsal)
     };
+    let (count, rehearsed) = (counted(count), rehearsal.finish());
     Ok(format!(
-        "this program can read the cluster's {}",
-        counted(count)
+        "this program can read the cluster's {count}{rehearsed}"
     ))
 }
 
-/// Returns the number of servers.
-fn check_whole(program: &Program, whole: &impl Source) -> Result<usize, Failed> {
+/// Returns the number of servers, and the results of their migrations.
+fn check_whole(program: &Program, whole: &impl Source) -> Result<(usize, Rehearsal), Failed> {
+    let (count, mut rehearsal) = (check_restorable(program, whole)?, Rehearsal::default());
+    let directory = super::catalogue_in(whole)?;
+    for entry in whole
+        .servers()
+        .into_iter()
+        .filter_map(|it| directory.entry(it))
+    {
+        let state = entry.policy().state_in(&part_of(program, whole, entry)?);
+        rehearsal.add(program, entry, &state.map_err(unreadable(entry.id))?)?;
+    }
+    Ok((count, rehearsal))
+}
+
+fn check_restorable(program: &Program, whole: &impl Source) -> Result<usize, Failed> {
     if byzantine::is_byzantine(whole)? {
         return byzantine::write_restored(program, whole, None, |_, _| Ok(()));
     }
@@ -70,6 +92,7 @@ struct Checker<'a> {
     program: &'a Program,
     catalogue: Catalogue,
     part: Option<(ServerId, Vec<u8>)>,
+    rehearsal: Rehearsal,
 }
 
 impl Checker<'_> {
@@ -85,7 +108,7 @@ impl Checker<'_> {
         let state = entry.policy().state_in(&bytes.into());
         let state =
             state.map_err(|why| Failed::new(format_args!("cannot read {server}: {why}")))?;
-        check(self.program, entry, &state).map(drop)
+        self.rehearsal.add(self.program, entry, &state)
     }
 }
 

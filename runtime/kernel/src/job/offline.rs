@@ -82,6 +82,7 @@ impl Offline {
             service,
             environment,
             inline: false,
+            migrates: false,
             caller: None,
             calls_rust: false,
             is_voted: entry.is_voted(),

@@ -99,7 +99,7 @@ type Gauge = (
     fn(&ListedReplica) -> Option<u64>,
 );
 
-const GAUGES: [Gauge; 24] = [
+const GAUGES: [Gauge; 25] = [
     (
         "cmsl_commands_total",
         "counter",
@@ -183,6 +183,12 @@ const GAUGES: [Gauge; 24] = [
         "gauge",
         "1 if a timer is failing, suspended, paused or overdue, otherwise 0.",
         |listed| Some(u64::from(!listed.health.timer_problems.is_empty())),
+    ),
+    (
+        "cmsl_migration_failed",
+        "gauge",
+        "1 if the server runs no methods because its migration has failed, otherwise 0.",
+        |listed| Some(u64::from(listed.health.migration_failure.is_some())),
     ),
     (
         "cmsl_open_blocks",

@@ -4,6 +4,7 @@
 //! The id and the content of a tick follow from the committed state, so every replica that may send
 //! it sends the same request. It is therefore executed once, and t + 1 Byzantine replicas agree on it.
 
+mod migration;
 mod ticks;
 
 use super::work::Work;
@@ -43,6 +44,10 @@ pub(super) struct Attendant {
     pub ticks: ticks::Ticks,
     /// The number of keys, if the server is a partition.
     pub keys: u64,
+    /// Whether the committed state predates a migration of this program.
+    pub needs_migration: bool,
+    /// Whether a migration has been committed, and no snapshot has been requested since.
+    pub has_migrated: bool,
     next_sweep: Option<Time>,
 }
 
@@ -121,12 +126,15 @@ impl Replica {
     /// Follows the committed agenda and replies of a service that is not in use.
     pub(super) fn note_service(&mut self, service: &dyn Service, cx: &mut HostContext<'_>) {
         self.attendant.uncommitted.clear();
+        self.note_migration(service, cx);
         // A Byzantine server must learn the cluster version before its first call waits. An older one
         // also needs it for the corrected results.
         let needs_one = self.entry.is_voted()
             && self.state.committed > 0
             && self.attendant.agenda.is_none()
             && (service.has_waiting_methods() || self.has_old_results(service));
+        let needs_one =
+            needs_one || (self.attendant.needs_migration && self.attendant.agenda.is_none());
         self.note_agenda(
             service.agenda().or_else(|| needs_one.then(Arc::default)),
             cx,
@@ -140,9 +148,14 @@ impl Replica {
         let has_terms = self.class.is_turns || self.entry.protocol.is_run_by_callers();
         let has_work = self.state.service.is_none() || !self.state.work.is_empty();
         let agenda = self.attendant.agenda.as_ref();
+        let has_work = has_work || self.is_migrating();
         let has_blocks = agenda.is_some_and(|it| it.undecided().next().is_some());
         let due = agenda.and_then(|it| it.due());
-        let due = due.map_or(Time::NEVER, |(due, _)| Time::from_nanos(due));
+        let due = match self.migration_failure() {
+            Some(failure) => failure.retry_at,
+            None => due.map(|(due, _)| due),
+        };
+        let due = due.map_or(Time::NEVER, Time::from_nanos);
         (!has_terms && !has_work && !has_blocks).then_some((due, self.attendant.counts().0 > 0))
     }
 
@@ -171,9 +184,20 @@ impl Replica {
         if old.as_ref().is_some_and(|old| Arc::ptr_eq(old, &new)) {
             return;
         }
-        if old.as_ref().is_none_or(|old| {
-            (old.due(), old.ticks(), old.program()) != (new.due(), new.ticks(), new.program())
-        }) {
+        let code = self.class.code;
+        let work = |it: &Agenda| {
+            let migration = (
+                it.has_locks(),
+                it.migration_failure(code).map(|it| it.retry_at),
+            );
+            (
+                it.due(),
+                it.ticks(),
+                it.program(),
+                attendant.needs_migration.then_some(migration),
+            )
+        };
+        if old.as_ref().is_none_or(|old| work(old) != work(&new)) {
             attendant.ticks.reconsider(new.is_paused(), cx.now);
         }
         if new.waiting_count() > 0 {

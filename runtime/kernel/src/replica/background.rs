@@ -264,7 +264,9 @@ impl Replica {
 
     pub(super) fn is_applied_in_background(&self, delta: &[u8]) -> bool {
         let waiting = self.state.work.iter().filter_map(reads);
-        (delta.len() > DELTA_BYTES_MAX || delta == cmsl_object::dump::INSTALLATION)
+        let is_staged =
+            delta == cmsl_object::dump::INSTALLATION || delta.ends_with(cmsl_object::SWITCH);
+        (delta.len() > DELTA_BYTES_MAX || is_staged)
             && !self.state.is_loading
             && self.entry.id != ServerId::DIRECTORY
             && waiting.map(|(bytes, _)| bytes).sum::<usize>() <= BACKLOG_BYTES_MAX

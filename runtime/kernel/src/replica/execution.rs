@@ -210,7 +210,10 @@ impl Replica {
                 request_id: None,
                 holder: holder_of(id.session).filter(|_| self.entry.is_voted()),
             },
-            inline: !may_block && self.executions.quickness.proved(method),
+            inline: !may_block
+                && !self.attendant.needs_migration
+                && self.executions.quickness.proved(method),
+            migrates: method == TICK && self.attendant.needs_migration,
             caller: self.requests.caller(id),
             journal: None,
             can_cancel: cx.cluster_version >= WAITING_VERSION,
@@ -307,6 +310,9 @@ impl Replica {
         let is_discarded = self.executions.interrupts.is_discarded();
         // A snapshot keeps later restarts from cancelling the calls again.
         let wants_snapshot = self.entry.all_execute() && !finished.cancellations.is_empty();
+        if !is_discarded {
+            self.log_migrations(finished.service.as_mut(), cx);
+        }
         let locks = finished.service.take_lock_events();
         self.note_locks(finished.ticket, &locks);
         if let Some(id) = self.executions.interrupts.running_request() {

@@ -116,6 +116,8 @@ impl Replica {
             health.uncancellable_callers = self.uncancellable_callers();
         }
         health.may_have_finished = self.machine.may_have_finished();
+        health.needs_migration = self.attendant.needs_migration;
+        health.migration_failure = self.migration_failure().map(|it| it.message.clone());
         let Some(agenda) = &self.attendant.agenda else {
             return health;
         };

@@ -208,6 +208,10 @@ impl Replica {
         cx: &mut HostContext<'_>,
         inner: &mut VecDeque<InternalInput>,
     ) -> Result<(), Fatal> {
+        if std::mem::take(&mut self.attendant.has_migrated) {
+            // A later program may retire the migration, and could then not read the log up to here.
+            inner.push_back(InternalInput::WantSnapshot);
+        }
         let is_due = |at: u64| at <= self.state.committed && self.state.service.is_some();
         if self.versions.reviews_at.is_some_and(is_due) {
             // The review still counts as reading the stored data.

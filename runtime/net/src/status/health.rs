@@ -52,6 +52,10 @@ pub struct Health {
     pub overdue_homes: Vec<ServerId>,
     /// Whether `kernel decide` has fenced the server. A host without a replica reports this too.
     pub is_fenced: bool,
+    /// Whether the state predates a migration of the host's program.
+    pub needs_migration: bool,
+    /// The reason why the migration has failed.
+    pub migration_failure: Option<String>,
 }
 
 impl Health {
@@ -64,7 +68,7 @@ impl Health {
     }
 }
 
-wire_struct!(Health, 10, { timer_failures as Varint, suspended_timers as Varint, timer_problems, deadlocks as Varint, woken_call, is_state_lost, called, is_cancelling, uncancellable_callers, may_have_finished, is_promoted, partition, keys as Varint, open_blocks as Varint, prepared_blocks as Varint, overdue_homes, is_fenced });
+wire_struct!(Health, 10, { timer_failures as Varint, suspended_timers as Varint, timer_problems, deadlocks as Varint, woken_call, is_state_lost, called, is_cancelling, uncancellable_callers, may_have_finished, is_promoted, partition, keys as Varint, open_blocks as Varint, prepared_blocks as Varint, overdue_homes, is_fenced, needs_migration, migration_failure });
 
 impl ClusterStatus {
     /// Whether this is a plain server in a Byzantine cluster. It runs on one host, which is trusted with it.
@@ -106,13 +110,39 @@ impl ClusterStatus {
         is_down && hosts.any(|(host, _)| knows(*host))
     }
 
+    /// Whether a replica of the server has a migration to run, which may have failed.
+    #[must_use]
+    pub fn needs_migration(&self, view: &ServerView) -> bool {
+        let mut reports = self.current_health(view).filter(|it| it.needs_migration);
+        reports.nth(self.liars_among(view)).is_some()
+    }
+
+    /// Returns the reason why the server's migration has failed, so that it runs no methods.
+    #[must_use]
+    pub fn migration_failure(&self, view: &ServerView) -> Option<&str> {
+        let mut failures = self
+            .current_health(view)
+            .filter_map(|it| it.migration_failure.as_deref());
+        failures.nth(self.liars_among(view))
+    }
+
+    /// Returns the reports of the replicas that do not lag.
+    fn current_health<'a, 'v>(
+        &'a self,
+        view: &'v ServerView,
+    ) -> impl Iterator<Item = &'a Health> + use<'a, 'v> {
+        let is_current = move |issued| self.liars_among(view) > 0 || issued >= view.issued;
+        let current = view
+            .replicas
+            .iter()
+            .filter(move |(_, it)| is_current(it.issued));
+        current.filter_map(move |(host, _)| self.health(*host, view.about.server))
+    }
+
     /// Returns messages about the timers of a server that are failing, suspended, paused or overdue.
     #[must_use]
     pub fn timer_problems(&self, view: &ServerView) -> &[String] {
-        let is_current = |issued| self.liars_among(view) > 0 || issued >= view.issued;
-        let current = view.replicas.iter().filter(|(_, it)| is_current(it.issued));
-        let reports = current.filter_map(|(host, _)| self.health(*host, view.about.server));
-        let mut problems = reports
+        let mut problems = (self.current_health(view))
             .map(|it| it.timer_problems.as_slice())
             .filter(|it| !it.is_empty());
         problems.nth(self.liars_among(view)).unwrap_or_default()

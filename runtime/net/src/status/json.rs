@@ -139,6 +139,8 @@ impl ClusterStatus {
             ("blocked", self.blockage(server).into()),
             ("overdue_locks", Json::array(self.overdue_locks(server))),
             ("timer_problems", Json::array(self.timer_problems(server))),
+            ("needs_migration", self.needs_migration(server).into()),
+            ("migration_failure", self.migration_failure(server).into()),
             ("state_lost", self.is_state_lost(server).into()),
             ("fenced", self.is_fenced(server).into()),
             ("partition", self.partition(server).map(partition).into()),

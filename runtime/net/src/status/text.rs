@@ -339,8 +339,13 @@ fn problems(status: &ClusterStatus, view: &ServerView) -> String {
         }
     });
     let locks = status.overdue_locks(view);
+    let migration = match status.migration_failure(view) {
+        Some(why) => Some(format!("keeps its old state and runs no methods: {why}")),
+        None => (status.needs_migration(view)).then(|| "a migration is pending".to_owned()),
+    };
     let lines = blocked
         .iter()
+        .chain(&migration)
         .chain(&locks)
         .chain(status.timer_problems(view));
     lines.flat_map(|line| ["    ", line, "\n"]).collect()

@@ -197,7 +197,7 @@ impl Agenda {
         self.blocks.as_ref()?.locks_by_key.get(&by_key(key.token()))
     }
 
-    pub(crate) fn has_locks(&self) -> bool {
+    pub fn has_locks(&self) -> bool {
         self.blocks.as_ref().is_some_and(|it| !it.locks.is_empty())
     }
 

@@ -85,6 +85,7 @@ impl Wire for Change {
             }
             Self::Block(change) => tagged!(to, 17, change),
             Self::Load(change) => tagged!(to, 18, change),
+            Self::Migration(change) => tagged!(to, 19, change),
         }
     }
 
@@ -123,6 +124,7 @@ impl Wire for Change {
             }
             17 => Self::Block(from.value()?),
             18 => Self::Load(from.value()?),
+            19 => Self::Migration(from.value()?),
             _ => return Err(WireError::BadValue("an unknown change of an agenda")),
         })
     }
@@ -162,7 +164,12 @@ impl Agenda {
         let notes =
             (*self.notes != Notes::default()).then(|| Change::Notes(Arc::clone(&self.notes)));
         let entries = self.timers.len() + self.waiting.len() + self.outcomes_by_age.len();
-        let others = [self.block_changes(), self.load_changes()].concat();
+        let others = [
+            self.block_changes(),
+            self.load_changes(),
+            self.migration_changes(),
+        ]
+        .concat();
         to.length(others.len() + entries + self.key_backlogs.len() + usize::from(notes.is_some()));
         let backlogs = self.key_backlogs.keys();
         let backlogs = backlogs.map(|(hash, _)| Change::Backlog(Queue(Some(*hash)), true));

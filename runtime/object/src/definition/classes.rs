@@ -22,6 +22,7 @@ pub(crate) struct Classes {
     definitions: Vec<OnceLock<Arc<Definition>>>,
     unknown: OnceLock<Arc<Definition>>,
     partition: OnceLock<Arc<Definition>>,
+    with_migrations: OnceLock<Vec<u32>>,
 }
 
 impl Classes {
@@ -43,6 +44,7 @@ impl Classes {
             definitions,
             unknown: OnceLock::new(),
             partition: OnceLock::new(),
+            with_migrations: OnceLock::new(),
         })
     }
 
@@ -55,6 +57,18 @@ impl Classes {
         let number = usize::try_from(number).ok()?;
         let own = || self.own.get(number - PREDEFINED.len());
         PREDEFINED.get(number).or_else(own)
+    }
+
+    /// Returns the numbers of the classes that declare or inherit migrations.
+    pub fn with_migrations(&self) -> &[u32] {
+        self.with_migrations.get_or_init(|| {
+            if self.own.iter().all(|it| it.migrations.is_empty()) {
+                return Vec::new();
+            }
+            let all = self.own.iter().zip(PREDEFINED.len() as u32..);
+            let migrating = all.filter(|(class, _)| !class.all_migrations().is_empty());
+            migrating.map(|(_, number)| number).collect()
+        })
     }
 
     /// Returns the CMSL name of the class with this Rust type, for error messages.
@@ -98,6 +112,7 @@ impl Classes {
                 number: Ok(number),
                 reading: Ok(None),
                 foreign: None,
+                lacks_migration: false,
             })
         });
         Some(Arc::clone(definition))

@@ -4,10 +4,13 @@
 //! A definition is the class name, followed by one line per attribute with its name and type. A
 //! class and its bases may have attributes of the same name, so the definition also records which
 //! class declares each attribute: a line without a type names the class that declares the
-//! attributes on the following lines.
+//! attributes on the following lines. The last lines name the migrations that the objects have had,
+//! in the same way, each after a `!`. Earlier releases take them for classes without attributes.
 
 use crate::class::ClassInfo;
 use cmsl_base::schema::{Declared, Place, Present, places};
+
+const MIGRATION_MARK: char = '!';
 
 impl ClassInfo {
     /// Returns the current `class::attribute` name of an attribute that was stored as `stored`, and
@@ -56,8 +59,12 @@ pub(super) fn present(class: &ClassInfo) -> Present<'static> {
     present
 }
 
-/// Formats a definition: the class name, followed by one line per attribute.
-pub(super) fn text<'a>(name: &'a str, attributes: impl Iterator<Item = Declared<'a>>) -> String {
+/// Formats a definition: the class name, followed by one line per attribute and migration.
+pub(super) fn text<'a>(
+    name: &'a str,
+    attributes: impl Iterator<Item = Declared<'a>>,
+    migrations: &[(&'a str, &'a str)],
+) -> String {
     let mut text = name.to_owned();
     let mut last = name;
     for Declared { class, name, is } in attributes {
@@ -71,7 +78,30 @@ pub(super) fn text<'a>(name: &'a str, attributes: impl Iterator<Item = Declared<
         text.push(' ');
         text.push_str(is);
     }
+    for &(class, name) in migrations {
+        if std::mem::replace(&mut last, class) != class {
+            text.push('\n');
+            text.push_str(class);
+        }
+        text.extend(['\n', MIGRATION_MARK]);
+        text.push_str(name);
+    }
     text
+}
+
+/// Parses the migrations in the definition of class `name`, each with the class that declares it.
+pub(super) fn applied<'a>(
+    name: &'a str,
+    lines: impl Iterator<Item = &'a str>,
+) -> Vec<(&'a str, &'a str)> {
+    let (mut class, mut applied) = (name, Vec::new());
+    for line in lines.filter(|line| !line.contains(' ')) {
+        match line.strip_prefix(MIGRATION_MARK) {
+            Some(migration) => applied.push((class, migration)),
+            None => class = line,
+        }
+    }
+    applied
 }
 
 /// Parses the attribute lines of the definition of class `name`.

@@ -13,6 +13,7 @@ use cmsl_base::identity::{Reads, Replication};
 use cmsl_base::sorted::SortedMap;
 use cmsl_client::ServerSpec;
 use cmsl_client::call::keyed::{PARTITIONS_MAX, check_key};
+use std::collections::BTreeSet;
 use std::io::{BufRead, Read as _};
 
 /// Maximum size of the header, so that a file of another kind is refused early.
@@ -46,6 +47,8 @@ struct Lines<'a> {
     scope: Scope<'a>,
     parsed: Parsed,
     expected: Expected,
+    /// The migrations of the program that the header does not list.
+    unapplied: BTreeSet<String>,
     number: u64,
     /// The number of servers and partitions so far.
     parts: u64,
@@ -81,6 +84,7 @@ pub fn read(
         expected: Expected::Header,
         number: 0,
         parts: 0,
+        unapplied: BTreeSet::new(),
     };
     let mut line = Vec::new();
     while lines.fetch(input, &mut line)? {
@@ -166,11 +170,19 @@ impl Lines<'_> {
                 "this is a dump of the program {program}, but this program is \"{own}\""
             ));
         }
-        if let Some([first, ..]) = migrations.optional(Json::items)? {
-            let name = shown(first.text().map_err(|why| migrations.blame(&why))?);
-            return Err(format!(
-                "the data has had the migration {name}, which this program lacks"
-            ));
+        if let Some(applied) = migrations.optional(Json::items)? {
+            self.unapplied = super::Portable::migrations_of(self.program);
+            let known = self.unapplied.clone();
+            for name in applied {
+                let name = name.text().map_err(|why| migrations.blame(&why))?;
+                if !known.contains(name) {
+                    let name = shown(name);
+                    return Err(format!(
+                        "the data has had the migration {name}, which this program lacks"
+                    ));
+                }
+                self.unapplied.remove(name);
+            }
         }
         let own = format!("{:032x}", self.scope.destination.cluster());
         self.scope.is_same_cluster = cluster.optional(Json::text)? == Some(&own);
@@ -207,6 +219,12 @@ impl Lines<'_> {
         let unknown = || format!("this program has no server class {}", shown(class));
         let class = self.program.class(class).ok_or_else(unknown)?;
         let blank = super::Portable::blank(class)?;
+        if let Some(name) = blank.migrations().intersection(&self.unapplied).next() {
+            return Err(format!(
+                "the data predates the migration \"{name}\"; load it with the program that has dumped \
+                 it, and then upgrade"
+            ));
+        }
         let info = blank.class();
         let partitions = partitions.optional(|it| it.integer(1, PARTITIONS_MAX.into()))?;
         if partitions.is_some() && !info.key_obstacle.is_empty() {

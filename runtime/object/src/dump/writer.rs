@@ -7,7 +7,7 @@ use crate::agenda::{Entry, targets};
 use crate::definition::Classes;
 use crate::graph::{END_OF_VALUES, tag};
 use crate::value::{Interval, Timestamp};
-use crate::{ClassInfo, Damaged, parameters};
+use crate::{ClassInfo, Damaged, Program, parameters};
 use cmsl_base::identity::ServerId;
 use cmsl_client::ServerSpec;
 use std::collections::VecDeque;
@@ -28,17 +28,22 @@ impl<'a> DumpWriter<'a> {
     pub fn begin(
         file: &'a mut dyn Write,
         origin: &'a mut dyn Origin,
-        program: &str,
+        program: &Program,
         cluster: u128,
     ) -> Self {
         let mut out = Output::new(file);
         out.format(format_args!(
             "{{\"kind\":\"dump\",\"format\":{FORMAT},\"program\":"
         ));
-        out.string(program);
+        out.string(program.name);
         out.format(format_args!(
-            ",\"cluster\":\"{cluster:032x}\",\"migrations\":[]}}\n"
+            ",\"cluster\":\"{cluster:032x}\",\"migrations\":["
         ));
+        for (index, name) in Portable::migrations_of(program).iter().enumerate() {
+            out.raw(if index == 0 { "" } else { "," });
+            out.string(name);
+        }
+        out.raw("]}\n");
         Self {
             out,
             origin,

@@ -21,6 +21,7 @@ use crate::definition::{
     Conversion, DefaultAttribute, Definition, Definitions, Step, converted, skip_value,
 };
 use crate::heap::Heap;
+use crate::migration::with_old_mut;
 use crate::reference::{Handle, Item, Ref, Server, Target};
 use crate::remote::keyed::KeyedServer;
 use crate::surplus::UnknownObject;
@@ -403,6 +404,12 @@ impl<'h> Decoder<'h> {
     pub(crate) fn changed_class(&mut self) -> Result<(), Damaged> {
         let text = self.reader.str()?;
         let changed = self.definitions().read_changed(text);
+        // The migration need not edit the objects, so this program would not notice it later.
+        if let Some((class, unfit)) = self.definitions().unknown_migration()
+            && !self.heap.objects_of(class).is_empty()
+        {
+            return Err(unfit);
+        }
         // In a merge, an earlier delta may have given the new attributes their values.
         let changed = changed.filter(|_| self.heap.renumbering.is_none());
         changed.map_or(Ok(()), |changed| self.reset_class_attributes(&changed))
@@ -430,8 +437,7 @@ impl<'h> Decoder<'h> {
         begun: &[DefaultAttribute],
         object: &mut dyn Object,
     ) -> Result<(), Damaged> {
-        let mut attributes: Vec<&mut dyn Attribute> = Vec::new();
-        object.all_mut(&mut |attribute| attributes.push(attribute));
+        let mut attributes = with_old_mut(object);
         for (place, bytes) in begun {
             if let Some(attribute) = attributes.get_mut(*place) {
                 self.with_input(bytes, |from| attribute.decode(from))?;
@@ -604,8 +610,7 @@ impl<'h> Decoder<'h> {
         reading: &Conversion,
         object: &mut dyn Object,
     ) -> Result<(), Damaged> {
-        let mut attributes: Vec<&mut dyn Attribute> = Vec::new();
-        object.all_mut(&mut |attribute| attributes.push(attribute));
+        let mut attributes = with_old_mut(object);
         for place in 0..reading.steps.len() {
             self.convert_attribute(reading, place, &mut attributes, false)?;
         }
@@ -638,6 +643,9 @@ impl<'h> Decoder<'h> {
             && let Some(reading) = definition.reading()?
         {
             self.heap.skipped.note(definition)?;
+            if reading.predating.is_some() {
+                self.heap.note_unmigrated(definition.number()?, definition);
+            }
             self.converted_object(reading, &mut *object)?;
             return Ok(object);
         }

@@ -251,7 +251,8 @@ impl Heap {
         edits.stop_at(MESSAGE_BYTES_MAX);
         self.write_changes(&recording.undo, &mut edits);
         marker.visits += recording.undo.saved.len();
-        if edits.is_full() {
+        // A migration can also store objects in the old attributes of a later one.
+        if edits.is_full() || recording.is_migration {
             for (handle, _) in &recording.undo.saved {
                 marker.trace(*handle, self);
             }

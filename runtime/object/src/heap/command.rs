@@ -45,6 +45,8 @@ pub(super) struct Recording {
     pub(super) undo: Undo,
     pub(super) edits: Encoder,
     has_changed: bool,
+    /// Whether the command runs migrations, so that its delta may have any size.
+    pub(super) is_migration: bool,
     /// The ids of saved objects whose copies a legacy call has yet to count.
     uncounted: BTreeSet<u64>,
     _shifts: Option<Command>,
@@ -239,6 +241,7 @@ impl Heap {
             undo,
             edits,
             has_changed: false,
+            is_migration: false,
             uncounted: BTreeSet::new(),
             _shifts: (writes == Writes::Compared).then(Command::start),
         });
@@ -254,6 +257,7 @@ impl Heap {
             edits: Encoder::state(undo.first_new, Definitions::none(&self.classes)),
             undo,
             has_changed: false,
+            is_migration: false,
             uncounted: BTreeSet::new(),
             _shifts: None,
         });
@@ -310,8 +314,10 @@ impl Heap {
         let delta = edits.finish(&|handle| self.object(handle), &self.classes);
         match delta
             .map_err(|why| NoDelta::Other(why.into()))
-            .and_then(|delta| check_delta_size(delta, is_cut))
-        {
+            .and_then(|delta| match recording.is_migration {
+                true => Ok(delta),
+                false => check_delta_size(delta, is_cut),
+            }) {
             Ok(delta) => {
                 self.markings.count_command(delta.len());
                 self.drop_results();

@@ -5,7 +5,7 @@
 //! changes.
 
 use super::images::AllImages;
-use super::{DEFINED, Heap};
+use super::{DEFINED, Heap, Unmigrated};
 use crate::class::Object;
 use crate::definition::{Classes, Definitions};
 use crate::graph::Encoder;
@@ -49,6 +49,7 @@ pub(crate) struct Committed {
     /// index. Only the first `defined` of them are committed.
     definitions: Definitions,
     defined: usize,
+    unmigrated: Unmigrated,
     classes: Arc<Classes>,
 }
 
@@ -68,6 +69,7 @@ impl Heap {
         let images = records.clone().find_map(|record| record.images.as_ref());
         let oldest = records.next();
         let tables = (0..).zip(&self.allocator.slots);
+        let defined = oldest.map_or(self.definitions.count(), |oldest| oldest.defined);
         Committed {
             tables: tables
                 .map(|(number, _)| self.table(number).frozen())
@@ -77,7 +79,8 @@ impl Heap {
             root: oldest.map_or(self.root, |oldest| oldest.root),
             next_id: oldest.map_or(self.allocator.next_id, |oldest| oldest.first_new),
             definitions: self.definitions.clone(),
-            defined: oldest.map_or(self.definitions.count(), |oldest| oldest.defined),
+            defined,
+            unmigrated: self.unmigrated_at(defined),
             classes: Arc::clone(&self.classes),
         }
     }
@@ -134,6 +137,7 @@ impl Committed {
 
     fn encode(&self, encoder: &mut Encoder) -> (Vec<u8>, AttributeChecksums) {
         encoder.parts = Some(AttributeChecksums::default());
+        encoder.unmigrated.clone_from(&self.unmigrated);
         encoder.reference::<()>(&self.root.map_or_else(Ref::null, Ref::local));
         self.images.write(encoder);
         let count = Cell::new(0_u32);

@@ -4,9 +4,10 @@ use super::Heap;
 use super::command::{CLASS, DEFINED, EDIT, ROOT};
 use super::images::{AllImages, KEEP, RELEASE};
 use crate::Damaged;
-use crate::class::{Attribute, Object};
+use crate::class::Object;
 use crate::definition::{Definition, Definitions, Source, skip_value};
 use crate::graph::{Decoder, END_OF_VALUES};
+use crate::migration::with_old_mut;
 use crate::reference::Handle;
 use cmsl_base::wire::Reader;
 use std::sync::Arc;
@@ -185,9 +186,7 @@ fn perform_edit(
         .ok_or_else(missing_object)?;
     Heap::lend(decoder, handle, |decoder, object| {
         if let Some(reading) = reading {
-            let mut attributes: Vec<&mut dyn Attribute> = Vec::new();
-            object.all_mut(&mut |attribute| attributes.push(attribute));
-            return decoder.convert_attribute(reading, field, &mut attributes, true);
+            return decoder.convert_attribute(reading, field, &mut with_old_mut(object), true);
         }
         let (mut result, mut number) = (None, 0);
         object.all_mut(&mut |attribute| {

@@ -52,6 +52,10 @@ impl Partition {
         }
     }
 
+    pub fn keys(&self) -> impl Iterator<Item = Text> {
+        self.objects.iter().map(|(key, _)| key.clone())
+    }
+
     /// Returns the first `count` keys that are greater than `after`.
     pub fn keys_after(&self, after: &Text, count: usize) -> List<Text> {
         let entries = self.objects.view_range_from(after).into_entries();

@@ -189,6 +189,15 @@ impl Replica {
         }
     }
 
+    /// Aborts a block that would run methods before a migration. It must not wait, because it may hold
+    /// locks for which the migration of another server waits.
+    fn yield_to_migration(&self) -> Result<(), StepResult> {
+        match self.is_unmigrated() {
+            true => Err(StepResult::No(conflict())),
+            false => Ok(()),
+        }
+    }
+
     fn try_calls(&mut self, trial: &Part, environment: &Environment) -> Execution {
         let tried = self.certify(trial, None, environment).map(|mut executed| {
             self.undo_calls(&mut executed);
@@ -370,6 +379,7 @@ impl Replica {
         if let Some(outcome) = self.obstacle_to_blocks(environment) {
             return Err(StepResult::No(outcome));
         }
+        self.yield_to_migration()?;
         self.compete(&keys, prepare.age)?;
         let certified = self.certify(&prepare.part, Some(block), environment);
         let mut executed = certified.map_err(StepResult::No)?;
@@ -442,6 +452,7 @@ impl Replica {
         if let Some(outcome) = self.obstacle_to_blocks(environment) {
             return Err(StepResult::No(outcome));
         }
+        self.yield_to_migration()?;
         self.compete(&keys_of(&begin.home), begin.age)?;
         let committed = self.commit_own_part(begin, returned, changed, environment);
         let mut execution = committed.map_err(StepResult::No)?;

@@ -9,7 +9,7 @@ use crate::heap::Writes;
 use crate::limits::{self, CallLimits};
 use crate::refusal::stopped;
 use crate::replies::Replies;
-use crate::rules::references;
+use crate::rules::{references, storable};
 use crate::{ClassInfo, Damaged, Encoder, Environment, ServerClass, Service};
 use cmsl_client::call::atomic::BlockId;
 use std::collections::BTreeSet;
@@ -113,6 +113,14 @@ impl Portable {
         replica.heap_mut().discard_oldest_undo();
     }
 
+    /// Runs the pending migrations, and returns their names. No block may be prepared.
+    ///
+    /// # Errors
+    /// The reason why a migration has failed.
+    pub fn migrate(&mut self) -> Result<BTreeSet<String>, String> {
+        self.replica.migrate_copy()
+    }
+
     /// Returns the warnings about stored data that this program ignores.
     #[must_use]
     pub fn warnings(&self) -> &[String] {
@@ -125,6 +133,20 @@ impl Portable {
 
     pub(crate) fn classes(&self) -> Arc<Classes> {
         Arc::clone(&self.replica.heap().classes)
+    }
+
+    /// Returns the migrations of all classes that the state can hold, each as `class::name` with the stored
+    /// name of its class.
+    pub(crate) fn migrations(&self) -> BTreeSet<String> {
+        let classes = storable(self.replica.class, self.replica.code.classes);
+        let all = classes.into_iter().flat_map(ClassInfo::declared_migrations);
+        all.map(|it| format!("{}::{}", it.class, it.name)).collect()
+    }
+
+    /// Returns the `migrations` of all server classes of a program.
+    pub(crate) fn migrations_of(program: &crate::Program) -> BTreeSet<String> {
+        let states = program.classes.iter().filter_map(|it| Self::blank(it).ok());
+        states.flat_map(|it| it.migrations()).collect()
     }
 
     pub(crate) fn rules(&self) -> &str {
@@ -175,7 +197,7 @@ impl Portable {
                 continue;
             };
             for &(place, own, inverse) in object.info().inverses {
-                let members = references(object, Some(place)).into_iter();
+                let members = references(object, place).into_iter();
                 links.extend(members.map(|member| (id, member.id, own, inverse)));
             }
         }

@@ -127,8 +127,14 @@ impl Replica {
             self.agendas.change(Change::Load(LoadChange::Start));
         }
         let mut changed = None;
+        let held_up = match abandoned {
+            Some(_) => None,
+            None => self.migrate_first(number, environment),
+        };
+        let is_held_up = held_up.is_some();
         let mut execution = match number {
             _ if let Some(begun) = &abandoned => self.give_up(is_tick, begun, environment),
+            _ if let Some(execution) = held_up => execution,
             Some(TICK) => self.nothing(Vec::new()),
             Some(method @ (WITHDRAW | ORPHAN)) => self.withdraw(method, call, environment),
             Some(AWAIT) if self.is_current() => self.forget_if_unknown(call),
@@ -153,12 +159,15 @@ impl Replica {
         let mut command = Command {
             environment,
             methods: 0,
-            is_closed: self.is_journal_large(environment),
+            is_closed: self.is_journal_large(environment)
+                || (self.is_current() && self.is_unmigrated()),
             bytes: execution.delta.len() + execution.reply.len() + bytes_of(self.agendas.changes()),
             delta: std::mem::take(&mut execution.delta),
         };
         let has_refused = self.has_refused;
-        if is_tick && abandoned.is_none() {
+        if is_held_up {
+            // The next tick wakes the waiting calls, because the program has changed.
+        } else if is_tick && abandoned.is_none() {
             self.tick(&mut command);
         } else if !command.delta.is_empty() {
             command.end_method();
@@ -194,8 +203,9 @@ impl Replica {
             }
         }
         if is_tick {
-            self.abandon_tick(begun.is_empty(), environment);
+            self.abandon_tick(begun.is_empty() && !self.is_unmigrated(), environment);
         }
+        self.abandon_migration(environment);
         Execution {
             verdict: Verdict::Raised,
             ..self.nothing(reply)

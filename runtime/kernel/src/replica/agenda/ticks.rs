@@ -29,6 +29,8 @@ type Due = (i64, u64);
 const BACKLOG: Due = (i64::MIN, 0);
 /// In place of a timer: the program has changed.
 const UPGRADE: Due = (i64::MIN, 1);
+/// The number from which a tick stands for the steps of a migration.
+const MIGRATION: u64 = 1 << 63;
 
 #[derive(Default)]
 pub(in crate::replica) struct Ticks {
@@ -122,6 +124,13 @@ impl Replica {
     fn due(&self, cx: &HostContext<'_>) -> Option<Due> {
         let agenda = self.attendant.agenda.as_ref()?;
         let lacks_version = self.entry.is_voted() && agenda.program().is_none();
+        if self.attendant.needs_migration && cx.cluster_version >= WAITING_VERSION {
+            let step = MIGRATION + agenda.migration_piece_count() as u64;
+            return match self.migration_failure() {
+                Some(failure) => Some((failure.retry_at?, step)),
+                None => (!agenda.has_locks()).then_some((i64::MIN, step)),
+            };
+        }
         let is_upgraded = cx.cluster_version >= WAITING_VERSION
             && agenda.program() != Some(self.class.code)
             && (agenda.depends_on_program() || lacks_version);
@@ -154,12 +163,13 @@ impl Replica {
         ticks.window.advance(sequence, cx.now);
         ticks.is_due = false;
         let due = self.due(cx)?;
+        let is_upgrade = due == UPGRADE || due.1 >= MIGRATION;
         let may_send = self.attends() && self.admits(due, cx);
         let (ticks, remaining) = (&mut self.attendant.ticks, remaining(due.0, cx));
         ticks.is_due = remaining.is_zero();
         let pause = match ticks.sent {
             _ if !ticks.is_due => remaining,
-            _ if !may_send || (due != UPGRADE && ticks.paused_until > Some(cx.now)) => {
+            _ if !may_send || (!is_upgrade && ticks.paused_until > Some(cx.now)) => {
                 ticks.sent = None;
                 ticks.window.clear();
                 STANDBY
@@ -181,7 +191,7 @@ impl Replica {
         (ticks.sent, ticks.next) = (Some((sequence, due, cx.now)), Some(cx.now + REPEAT));
         // Under cluster version 3, a tick has no time limit.
         let wanted = match agenda.program() {
-            Some(_) => {
+            Some(_) if due.1 < MIGRATION => {
                 let per_tick = timers_per_tick(self.entry.all_execute());
                 let timers = agenda.due_timers(cx.clocks.time(cx.now).nanos());
                 // The agenda may still have the timers of ticks that have been answered.
@@ -192,7 +202,7 @@ impl Replica {
                     .ticks_for(reached, per_tick)
                     .saturating_sub(lag)
             }
-            None => 1,
+            Some(_) | None => 1,
         };
         let new = ticks.window.fill(sequence, wanted, cx.now);
         Some((sequence, if is_repeated { sequence..new.end } else { new }))

@@ -205,7 +205,7 @@ impl Replica {
         });
     }
 
-    fn warn(&mut self, warning: String) {
+    pub(in crate::server) fn warn(&mut self, warning: String) {
         if self.timer_warnings.len() < WARNINGS_MAX {
             self.timer_warnings.push(warning);
         }

@@ -1,0 +1,72 @@
+//! Finds the objects that still need [migrations](crate::migration).
+
+use super::Heap;
+use super::command::{CLASS, Writes};
+use crate::definition::Definition;
+use crate::reference::Handle;
+use crate::tracer::trace_object;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// The stored definitions that predate a migration, by class number.
+pub(crate) type Unmigrated = BTreeMap<u32, Arc<Definition>>;
+
+impl Heap {
+    /// Returns the classes that need migrations in the live state. They need not have objects.
+    pub(crate) fn unmigrated(&self) -> Unmigrated {
+        self.unmigrated_at(usize::MAX)
+    }
+
+    /// Like `unmigrated`, for the state that had this many definitions.
+    pub(super) fn unmigrated_at(&self, defined: usize) -> Unmigrated {
+        let latest = self.classes.with_migrations().iter().filter_map(|&class| {
+            let stored = self.definitions.latest(class, defined);
+            Some((class, stored.or_else(|| self.undefined.get(&class))?))
+        });
+        let pending = latest.filter(|(_, it)| it.predating().is_some());
+        pending.map(|(class, it)| (class, Arc::clone(it))).collect()
+    }
+
+    /// Whether the committed state needs a migration.
+    pub(crate) fn is_unmigrated_when_committed(&self) -> bool {
+        let defined = self.undo.front().map_or(usize::MAX, |it| it.defined);
+        !self.unmigrated_at(defined).is_empty()
+    }
+
+    /// Notes the definition of a decoded object that predates a migration.
+    pub(crate) fn note_unmigrated(&mut self, class: u32, definition: &Arc<Definition>) {
+        (self.undefined.entry(class)).or_insert_with(|| Arc::clone(definition));
+    }
+
+    /// Returns the objects of these classes that `start` leads to, oldest first, each with its class.
+    pub(crate) fn reachable_of(&self, start: Handle, classes: &Unmigrated) -> Vec<(Handle, u32)> {
+        let (mut met, mut open, mut found) = (BTreeSet::from([start.id]), vec![start], Vec::new());
+        while let Some(handle) = open.pop() {
+            let Some(object) = self.object(handle) else {
+                continue;
+            };
+            trace_object(object, &mut |next| {
+                open.extend(met.insert(next.id).then_some(next));
+            });
+            let class = self.class_number(object.class_name());
+            found.extend(
+                class
+                    .filter(|it| classes.contains_key(it))
+                    .map(|it| (handle, it)),
+            );
+        }
+        found.sort_unstable_by_key(|(handle, _)| handle.id);
+        found
+    }
+
+    /// Starts the command that runs the migrations. It always has a delta, which may have any size.
+    pub(crate) fn start_migration(&mut self, rules: &str, classes: &Unmigrated) {
+        self.start(Some(rules), Writes::Compared);
+        self.note_change();
+        if let Some(recording) = &mut self.recording {
+            recording.is_migration = true;
+            recording.edits.stop_at(usize::MAX);
+            (recording.edits).undefined_classes(CLASS, classes.keys().copied().collect());
+        }
+    }
+}
