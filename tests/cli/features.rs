@@ -19,7 +19,7 @@ const COLUMNS: [(&str, bool); 8] = [
 
 /// A row: the start of its title, the members of the class, its further properties, and a call that returns 1.
 /// `@` stands for the name of the class.
-const ROWS: [(&str, &str, &str, &str); 22] = [
+const ROWS: [(&str, &str, &str, &str); 23] = [
     (
         "`extern` functions",
         "long run () { return one (); }",
@@ -65,6 +65,12 @@ const ROWS: [(&str, &str, &str, &str); 22] = [
     (
         "Timers",
         "long run () { after (0.0) ring (); return 1; } private: void ring () {}",
+        "",
+        RUN,
+    ),
+    (
+        "[Migrations]",
+        "long run () { return 1; } private: migration first () {}",
         "",
         RUN,
     ),

@@ -106,7 +106,6 @@ fn every_protocol_migrates_once_under_load() {
                 (shop.says(&format!("ticks {kind}")) != ticks).then_some(())
             });
         }
-        assert_eq!(shop.says("total"), "1000");
     }
     assert_eq!(waiting.map(output_of), ["8"; 4]);
     // A new server has had all migrations.

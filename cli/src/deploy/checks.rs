@@ -237,7 +237,11 @@ impl Deployment {
         }
         // If memory runs out, the check must be the process that is killed, and not the host.
         let verify = self.kernel(machine, "verify");
-        let script = format!("echo 1000 > /proc/self/oom_score_adj; {verify} || [ $? = 137 ]");
+        let script = format!(
+            "echo 1000 > /proc/self/oom_score_adj
+             report=$({verify} 2>&1)
+             case $? in 0) printf '%s\\n' \"$report\";; 137) ;; *) printf '%s\\n' \"$report\" >&2; exit 1;; esac"
+        );
         match machine.remote.attempt(&script)? {
             Ok(summary) if summary.is_empty() => {
                 unchecked(&format!("{} has too little memory", machine.name()));

@@ -8,8 +8,13 @@ use cmsl_runtime::schema::migration::REHEARSED;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 impl Deployment {
-    /// Prints the part of a summary of `kernel verify` that is about migrations. Returns whether it has one.
+    /// Prints what the output of `kernel verify` says about changes to the data. Returns whether migrations
+    /// have run.
     pub(super) fn report_rehearsal(&self, summary: &str) -> bool {
+        let warnings = summary
+            .lines()
+            .filter_map(|it| it.strip_prefix("warning: "));
+        warnings.for_each(|it| say::warning(format_args!("{it}")));
         let rehearsed = summary.find(REHEARSED).map(|at| summary[at..].trim_end());
         rehearsed.inspect(|it| say::note("checked", it)).is_some()
     }
