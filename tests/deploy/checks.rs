@@ -83,6 +83,68 @@ fn a_version_that_cannot_read_the_data_stops_no_host() {
 
 #[test]
 #[ignore = "needs root, debootstrap and systemd-nspawn"]
+fn a_migration_is_rehearsed_and_its_backup_is_the_way_back() {
+    let machines = Machines::new(3);
+    let migrating = |version, body: &str| {
+        let migration = format!("drop spare; migration m (long entries) {{ {body} }}");
+        build(
+            &machines,
+            version,
+            &SOURCE.replace("attribute long spare;", &migration),
+        )
+    };
+    let former = build(&machines, "former", SOURCE);
+    let faulty = migrating("faulty", "this->entries = 1 / (entries - 1);");
+    let later = migrating("later", "this->entries = 10 * entries;");
+    let key = machines.key();
+    expect(
+        &machines.deploy(&former, ALL, &["--client", key.to_str().unwrap()]),
+        0,
+        "deployed",
+    );
+    assert_eq!(machines.says(&former, &["book"]), "1\n");
+
+    let before = machines.pids("program");
+    expect(
+        &machines.deploy(&faulty, ALL, &[]),
+        125,
+        "`ledger::m` raised arithmetic_error",
+    );
+    assert_eq!(machines.pids("program"), before);
+
+    let deployed = machines.deploy(&later, ALL, &[]);
+    expect(
+        &deployed,
+        0,
+        "rehearsed the migrations ledger::m on a copy of 1 server",
+    );
+    expect(
+        &deployed,
+        0,
+        "`drop spare` in class `ledger` discards 1 stored value",
+    );
+    assert_eq!(machines.says(&later, &["book"]), "11\n");
+    expect(
+        &machines.deploy(&former, ALL, &[]),
+        125,
+        "restore a backup from before the migration",
+    );
+
+    let backup = machines.ask(0, "ls /var/lib/cmsl/program.backups/*");
+    let backup = machines.file(0, backup.trim());
+    let restore = [
+        "--restore",
+        backup.to_str().unwrap(),
+        "--yes",
+        "--client",
+        key.to_str().unwrap(),
+    ];
+    expect(&machines.deploy(&former, ALL, &restore), 0, "deployed");
+    assert_eq!(machines.says(&former, &["book"]), "2\n");
+}
+
+#[test]
+#[ignore = "needs root, debootstrap and systemd-nspawn"]
 fn a_main_that_keeps_failing_is_rolled_back() {
     let machines = Machines::new(3);
     let program = build(&machines, "former", SOURCE);

@@ -495,6 +495,11 @@ impl Agendas {
         self.changes.clear();
     }
 
+    /// Returns the number of undo records that the newest command has in the heap.
+    pub fn newest_records(&self) -> usize {
+        self.uncommitted.back().map_or(0, |(_, earlier)| *earlier) + 1
+    }
+
     /// Rolls back the newest command. Returns the number of its undo records in the heap.
     pub fn undo(&mut self) -> usize {
         let earlier = self

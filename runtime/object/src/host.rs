@@ -8,7 +8,7 @@ use std::fmt;
 
 #[derive(Debug, Clone)]
 pub struct Host {
-    pub(crate) id: HostId,
+    id: HostId,
     name: Text,
 }
 
@@ -24,6 +24,15 @@ impl Host {
         Host {
             id,
             name: Text::from(id.to_string()),
+        }
+    }
+
+    /// An attribute that was added to stored objects has the id of the first host, but no name. Release 0.3.0
+    /// took it for that host.
+    pub(crate) fn id(&self) -> HostId {
+        match self.name.is_empty() && !crate::limits::has_old_results() {
+            true => Self::default().id,
+            false => self.id,
         }
     }
 
@@ -46,7 +55,7 @@ impl Default for Host {
 
 impl PartialEq for Host {
     fn eq(&self, other: &Host) -> bool {
-        self.id == other.id
+        self.id() == other.id()
     }
 }
 
@@ -58,6 +67,7 @@ impl PartialOrd for Host {
     }
 }
 
+/// Stored sets and maps are in this order, so it cannot depend on the running call.
 impl Ord for Host {
     fn cmp(&self, other: &Host) -> Ordering {
         self.id.cmp(&other.id)
@@ -91,5 +101,27 @@ impl Value for Host {
 
     fn describe(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::limits::{CallLimits, keep_old_results, within};
+
+    #[test]
+    fn added_attribute_is_unassigned_unless_a_call_has_old_results() {
+        let first = Host::with_id(HostId(0));
+        let added = Host {
+            name: Text::default(),
+            ..first
+        };
+        let compare = || (added == first, added == Host::default());
+        assert_eq!(within(CallLimits::default(), compare), Ok((false, true)));
+        let old = within(CallLimits::default(), || {
+            keep_old_results();
+            compare()
+        });
+        assert_eq!(old, Ok((true, false)));
     }
 }

@@ -585,6 +585,10 @@ impl Service for Replica {
         self.heap_mut().warnings.take()
     }
 
+    fn undo_size(&self) -> usize {
+        self.heap().undo_size(self.agendas.newest_records())
+    }
+
     fn undo(&mut self) {
         (0..self.agendas.undo()).for_each(|_| self.heap_mut().undo_newest());
         self.replies.undo();

@@ -407,6 +407,11 @@ pub trait Service: Send {
         true
     }
 
+    /// Returns the number of objects that `undo` would restore or drop.
+    fn undo_size(&self) -> usize {
+        0
+    }
+
     /// Rolls back the newest undo record. Does nothing if there is none.
     fn undo(&mut self);
 

@@ -1,6 +1,6 @@
 //! Work on a server's state that is too slow for the core (the `Host` state machine), and so runs
 //! on another thread: serialising a snapshot, loading a snapshot with the commands that follow it,
-//! applying a large delta, collecting garbage, and freeing large values.
+//! applying or undoing a large delta, collecting garbage, and freeing large values.
 //!
 //! Serialising blocks nothing, because the state is [frozen](Service::freeze) first. Loading and
 //! applying take the *service*, the object that holds the state, out of the replica until the task is
@@ -25,6 +25,8 @@ use std::collections::VecDeque;
 const BYTES_MAX: usize = 1 << 20;
 /// A delta that exceeds this size can take more than a millisecond, and is applied in the background.
 const DELTA_BYTES_MAX: usize = 16 << 10;
+/// The same for the number of objects that an undo restores or drops.
+const UNDONE_OBJECTS_MAX: usize = 16 << 10;
 /// If more than this is waiting to be applied, the core applies it. That stops the host from accepting
 /// commands faster than it can apply them.
 const BACKLOG_BYTES_MAX: usize = 64 << 20;
@@ -44,6 +46,7 @@ enum TaskKind {
     Show(ClientId, SerializeState),
     Read(Reading),
     Apply(Box<dyn Service>, Bytes),
+    Undo(Box<dyn Service>),
     Mark(Marking),
     /// Frees the objects that one step has removed, before the next step for the rest of the garbage.
     Free(Box<dyn Send>, Garbage),
@@ -104,7 +107,7 @@ impl BackgroundTask {
     pub fn can_wait(&self) -> bool {
         !matches!(
             self.what,
-            TaskKind::Read(_) | TaskKind::Apply(..) | TaskKind::Show(..)
+            TaskKind::Read(_) | TaskKind::Apply(..) | TaskKind::Undo(_) | TaskKind::Show(..)
         )
     }
 
@@ -141,6 +144,10 @@ impl TaskKind {
             TaskKind::Apply(mut service, delta) => {
                 let result = load(|| service.apply(&delta));
                 TaskResult::Applied(service, result)
+            }
+            TaskKind::Undo(mut service) => {
+                service.undo();
+                TaskResult::Applied(service, Ok(()))
             }
             TaskKind::Mark(marking) => TaskResult::Found(marking()),
             TaskKind::Free(objects, garbage) => {
@@ -280,6 +287,20 @@ impl Replica {
     ) {
         self.state.is_applying = true;
         self.run_task(TaskKind::Apply(service, delta), cx);
+    }
+
+    pub(super) fn is_undone_in_background(&self, service: &dyn Service) -> bool {
+        service.undo_size() > UNDONE_OBJECTS_MAX && !self.state.is_loading
+    }
+
+    pub(super) fn undo_in_background(
+        &mut self,
+        service: Box<dyn Service>,
+        cx: &mut HostContext<'_>,
+    ) {
+        self.attendant.uncommitted.clear();
+        self.state.is_applying = true;
+        self.run_task(TaskKind::Undo(service), cx);
     }
 
     fn run_task(&self, what: TaskKind, cx: &mut HostContext<'_>) {

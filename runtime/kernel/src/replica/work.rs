@@ -16,7 +16,7 @@ use std::sync::mpsc::SyncSender;
 pub(super) struct State {
     /// `None` while a method runs, or while a snapshot or a delta is loaded in the background.
     pub service: Option<Box<dyn Service>>,
-    /// Whether a delta is being applied in the background.
+    /// Whether a delta is being applied or undone in the background.
     pub is_applying: bool,
     pub work: VecDeque<Work>,
     /// The log index of the last committed command that the service has applied.
@@ -143,6 +143,10 @@ impl Replica {
                 Work::Apply(delta) => self.reads(load(|| service.apply(&delta)), cx, inner)?,
                 Work::Undo => {
                     self.versions.fit.undoes(self.state.committed);
+                    if self.is_undone_in_background(service.as_ref()) {
+                        self.undo_in_background(service, cx);
+                        continue;
+                    }
                     self.freeing(|| service.undo(), cx);
                 }
                 Work::DiscardUndo => {

@@ -47,11 +47,8 @@ fn zero(ty: &Type, to: &mut Writer) {
             "::timer" => 1,
             "::decimal" => 3,
             "short" | "unsigned short" => 2,
-            "host" => {
-                // The id 0 belongs to the first host.
-                to.u16(crate::Host::default().id.0);
-                1
-            }
+            // All releases must store the same bytes. `Host::id` recognises this value by its empty name.
+            "host" => 3,
             "int" | "unsigned int" | "float" | "char" | "date" => 4,
             "error" => 5,
             _ => 8,

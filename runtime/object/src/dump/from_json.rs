@@ -368,7 +368,7 @@ impl FromJson<'_, '_> {
             "host" => {
                 let (name, destination) = (json.text()?, &self.scope.destination);
                 let id = match name {
-                    "" => Some(Host::default().id),
+                    "" => Some(Host::default().id()),
                     _ => destination.host(name),
                 };
                 let unknown = || format!("the cluster has no host {}", shown(name));

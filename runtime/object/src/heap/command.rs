@@ -391,6 +391,12 @@ impl Heap {
         }
     }
 
+    /// Returns the number of objects in the newest `records` undo records.
+    pub(crate) fn undo_size(&self, records: usize) -> usize {
+        let newest = self.undo.iter().rev().take(records);
+        newest.map(|it| it.saved.len() + it.created.len()).sum()
+    }
+
     fn revert(&mut self, record: Undo) {
         for (handle, object) in record.saved {
             // A change of a class also saves garbage, which may have been collected since.

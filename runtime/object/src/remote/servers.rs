@@ -180,7 +180,7 @@ fn start_class(
         replicas: property("replicas", options.replicas, 1)?,
         tolerance: property("tolerance", options.tolerance, 0)?,
         model: options.model,
-        hosts: hosts.map(|host| host.id).collect(),
+        hosts: hosts.map(|host| host.id()).collect(),
         protocol: options.protocol,
         reads: options.reads,
         disjoint: options.disjoint,
