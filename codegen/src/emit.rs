@@ -100,6 +100,7 @@ struct Emitter<'a> {
     layout: Layout,
     tables: Tables,
     contents: Contents,
+    has_migrations: bool,
     /// The methods that the code generated so far calls with `invoke`.
     invoked: RefCell<BTreeSet<MethodId>>,
     /// Path of the Rust module that holds the program, or `None` if the program is a whole crate.
@@ -127,6 +128,7 @@ impl<'a> Emitter<'a> {
             layout: Layout::of(sources, &top, is_taken),
             names,
             tables: Tables::of(program),
+            has_migrations: program.classes.iter().any(|it| !it.migrations.is_empty()),
             contents: Contents::of(program),
             invoked: RefCell::default(),
             module: None,

@@ -97,6 +97,14 @@ fn every_protocol_migrates_once_under_load() {
     let waiting = kinds.map(|it| shop.0.begin_patient(&FIRST, &format!("await {it}")));
     let transfers = [(); 2].map(|()| shop.0.begin_patient(&FIRST, "transfer"));
     assert_eq!(shop.says("show executive"), SHOWN[0]);
+    let assert_refused = |shop: &Shop, client: &Path| {
+        let copied = output_of(shop.0.begin_patient(client, "copy executive"));
+        assert!(
+            copied.ends_with("differ in the migration `exact_price` of class `item`"),
+            "{copied}"
+        );
+    };
+    assert_refused(&shop, &SECOND);
     for (program, shown) in [(&*SECOND, SHOWN[1]), (&*THIRD, SHOWN[2])] {
         shop.upgrade(program);
         for kind in kinds {
@@ -107,7 +115,9 @@ fn every_protocol_migrates_once_under_load() {
             });
         }
     }
-    assert_eq!(waiting.map(output_of), ["8"; 4]);
+    assert_eq!(waiting.map(output_of), ["8 2.5"; 4]);
+    assert_refused(&shop, &FIRST);
+    assert_eq!(shop.says("copy executive"), "2.5");
     // A new server has had all migrations.
     shop.create("executive", "stop", "Grace");
     assert_eq!(transfers.map(output_of), ["done"; 2]);
@@ -221,6 +231,32 @@ fn previous_program_takes_over_after_an_endless_migration() {
         shop.says("show a"),
         SHOWN[2].replace("Ada/Lovelace 150", "endless/loop 200")
     );
+}
+
+#[test]
+fn classes_migrate_in_the_order_of_their_writes() {
+    let mut shop = Shop::start(&FIRST);
+    shop.says("archive");
+    let _ = shop.kernel(&THIRD, "verify").expect_status(0);
+    shop.upgrade(&THIRD);
+    assert_eq!(
+        shop.says("inspect"),
+        "1024 file { size = 1024 } [row { amount = 1, number = 7, label = \"#7\" }] 10000000 4.5"
+    );
+    // The stored argument of the constructor has not been migrated.
+    let (dump, file) = (shop.kernel(&THIRD, "dump carts").stdout, shop.file("dump"));
+    let load = |text: &str| {
+        fs::write(&file, text).unwrap();
+        shop.kernel(&THIRD, &format!("load {file} --name copy"))
+    };
+    let refused = load(&dump).expect_status(125).stderr;
+    assert!(refused.contains("item (before a migration)"), "{refused}");
+    let _ = load(
+        &dump
+            .replace(" (before a migration)", "")
+            .replace(":4.5", ":\"4.5\""),
+    )
+    .expect_status(0);
 }
 
 #[test]

@@ -1,16 +1,15 @@
 //! Checks what migrations do, and decides the order in which those of different classes run.
 
 mod order;
+mod uses;
 
-use cmsl_parser::{Diagnostic, Span};
+use cmsl_parser::Diagnostic;
 
 use super::reach::{Graph, Node, Reach};
-use crate::checker::{Checker, Receiver};
+use crate::checker::{Checker, FieldUse, Receiver};
 use crate::codes::classes::{BAD_MIGRATION, MIGRATION_EFFECT, MIGRATION_ORDER, MIGRATION_PROTOCOL};
 use crate::ir::{CallTarget, ClassId, Effects, FieldId, Migration, Program};
-
-/// The attributes that the migrations of one class use, directly or through calls.
-type Uses = Vec<(FieldId, Span)>;
+use uses::Uses;
 
 pub(super) fn check(checker: &mut Checker<'_>) {
     let program = &checker.program;
@@ -24,7 +23,7 @@ pub(super) fn check(checker: &mut Checker<'_>) {
         let (migrations, mut all) = (&program.class(class).migrations, Uses::new());
         for (index, migration) in migrations.iter().enumerate() {
             let reach = graph.reach(class, migration.method.map(CallTarget::Method).into_iter());
-            let used = fields_in(&graph, &reach);
+            let used = uses::of(program, &graph, &reach);
             found.extend(forbidden_effect(program, &graph, &reach, migration));
             found.extend(bad_parameters(checker, class, migration));
             found.extend(unassigned(checker, class, migration, &used));
@@ -35,6 +34,7 @@ pub(super) fn check(checker: &mut Checker<'_>) {
                 &migrations[index + 1..],
                 &used,
             ));
+            found.extend(lost_write(program, class, migration, &reach, &used));
             all.extend(used);
         }
         uses.push((class, all));
@@ -54,18 +54,6 @@ pub(super) fn check(checker: &mut Checker<'_>) {
         Err(cycle) => found.push(*cycle),
     }
     found.into_iter().for_each(|it| checker.report(it));
-}
-
-fn fields_in(graph: &Graph<'_, '_>, reach: &Reach) -> Uses {
-    let mut used = Uses::new();
-    for node in reach.nodes() {
-        // A new object has had all migrations.
-        let is_constructor = matches!(node, Node::Body(CallTarget::Constructor(_)));
-        let fields = graph.facts(node).into_iter().flat_map(|it| &it.fields);
-        let fields = fields.filter(|it| !(is_constructor && it.is_own));
-        used.extend(fields.map(|it| (it.field, it.span)));
-    }
-    used
 }
 
 /// Returns what code with these effects does that a migration must not.
@@ -136,6 +124,12 @@ fn bad_parameters(checker: &Checker<'_>, class: ClassId, migration: &Migration) 
                     old.name
                 ),
             )
+        } else if present?.class != class {
+            let base = checker.class_name(present?.class);
+            (
+                format!("`{}` is an attribute of the base class `{base}`", old.name),
+                format!("write this migration in `{base}`"),
+            )
         } else {
             present?.inverse?;
             (
@@ -152,7 +146,7 @@ fn bad_parameters(checker: &Checker<'_>, class: ClassId, migration: &Migration) 
     errors.collect()
 }
 
-/// Returns an error if a parameter hides an attribute that the migration never mentions, as in `x = 2 * x`.
+/// Returns an error if a parameter hides an attribute that the migration never changes, as in `x = 2 * x`.
 fn unassigned(
     checker: &Checker<'_>,
     class: ClassId,
@@ -165,7 +159,7 @@ fn unassigned(
         let is_free = |field: &FieldId| checker.program.field(*field).inverse.is_none();
         hidden
             .filter(is_free)
-            .is_some_and(|hidden| used.iter().all(|(field, _)| *field != hidden))
+            .is_some_and(|hidden| !used.iter().any(|it| it.field == hidden && it.is_write))
     })?;
     let name = &parameter.name;
     let message = format!(
@@ -187,9 +181,9 @@ fn stale_use(
     used: &Uses,
 ) -> Option<Diagnostic> {
     let current = program.stored_fields(program.class(class));
-    let used = used.iter().filter(|(field, _)| current.contains(field));
+    let used = used.iter().filter(|it| current.contains(&it.field));
     let mut pairs = used.flat_map(|used| later.iter().map(move |it| (used, it)));
-    pairs.find_map(|(&(field, span), later)| {
+    pairs.find_map(|(&FieldUse { field, span, .. }, later)| {
         let (name, mut old) = (&program.field(field).name, later.old.iter());
         let old = program.field(*old.find(|it| program.field(**it).name == *name)?);
         let message = format!(
@@ -201,6 +195,31 @@ fn stale_use(
             .label(old.span, "the stored value is here");
         Some(error.help(format!("copy that code into the body of `{}`", migration.name)))
     })
+}
+
+/// Returns an error if a migration may use the old attribute of a later one in an object that it has created.
+/// That object never runs the later migration.
+fn lost_write(
+    program: &Program,
+    class: ClassId,
+    migration: &Migration,
+    reach: &Reach,
+    used: &Uses,
+) -> Option<Diagnostic> {
+    let is_own_constructor = |node: &Node| matches!(node, Node::Body(CallTarget::Constructor(id)) if program.constructor(*id).class == class);
+    let creation = reach
+        .chain(reach.nodes().find(is_own_constructor)?)
+        .first()?
+        .span;
+    let is_old = |field| program.class(class).old_fields().any(|it| it == field);
+    let used = used.iter().find(|it| !it.is_own && is_old(it.field))?;
+    let (name, field) = (&migration.name, &program.field(used.field).name);
+    let message = format!(
+        "the migration `{name}` may use `{field}` of a new object, which a later migration will not convert"
+    );
+    let error = Diagnostic::new(MIGRATION_ORDER, used.span, message)
+        .label(creation, "a new object has had all migrations");
+    Some(error.help("give the new object its values through a constructor of the current class"))
 }
 
 fn unfit_protocols(checker: &Checker<'_>) -> Vec<Diagnostic> {

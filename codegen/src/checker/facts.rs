@@ -29,12 +29,13 @@ pub(crate) struct Write {
     pub span: Span,
 }
 
-/// A read or a write of an attribute.
+/// A use of an attribute. A write is recorded in addition to the use of its name.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct FieldUse {
     pub field: FieldId,
     /// Whether the object is `this`.
     pub is_own: bool,
+    pub is_write: bool,
     pub span: Span,
 }
 
@@ -96,6 +97,8 @@ pub(crate) struct Facts {
     pub writes: Vec<Write>,
     pub calls: Vec<Call>,
     pub fields: Vec<FieldUse>,
+    /// The values that are converted to text together with the objects that they refer to.
+    pub printed: Vec<(crate::ir::Type, Span)>,
     /// Uses of global variables. Constants are excluded.
     pub globals: Vec<(GlobalId, Span)>,
     pub varying: Vec<(Nondeterminism, Span)>,

@@ -97,8 +97,8 @@ rules! {
     ///
     /// If the class still has an attribute with the name of a parameter, the migration must give it a value.
     /// A migration has no conditions and no default values. It cannot read an attribute that is never
-    /// stored, or a relation that keeps its name and has an inverse. A migration without a body is *retired*,
-    /// and has no parameters.
+    /// stored, one of a base class, or a relation that keeps its name and has an inverse. A migration without
+    /// a body is *retired*, and has no parameters.
     BAD_MIGRATION = "E0413" Error "invalid migration";
 
     /// A migration may be run several times before its result is committed, and `kernel verify` runs it on a
@@ -109,11 +109,13 @@ rules! {
     MIGRATION_EFFECT = "E0414" Error "a migration has an effect outside the stored data";
 
     /// A server that has skipped versions runs several migrations in a row. The result must be the same as if
-    /// each had run with its own version, and the compiler cannot ensure that in two cases:
+    /// each had run with its own version, and the compiler cannot ensure that in these cases:
     ///
     /// - A migration calls code that uses an attribute whose stored value a later migration has yet to
     ///   convert. Copy that code into the earlier migration, where the name means the unconverted attribute.
-    /// - The migrations of two classes each use an attribute that those of the other class use too. Let one
+    /// - A migration creates an object of its own class, and uses such an attribute of an object other than
+    ///   `this`. New objects run no migrations, so let the constructor give them their values.
+    /// - The migrations of two classes each use an attribute that those of the other class change. Let one
     ///   class do the work of both, or retire the migrations that have run on all your data.
     MIGRATION_ORDER = "E0415" Error "migrations depend on each other";
 

@@ -122,9 +122,9 @@ rules! {
     HOME_MOVED = "E0811" Error "an exposed atomic function has another first server parameter";
 
     /// Stored objects record the migrations that they have had. These must be the first migrations of their
-    /// class, and each of the others needs a body. Hosts running this program would refuse to start with
-    /// that data. Add new migrations after the old ones. Once a migration has run on all your data, you can
-    /// shorten it to `migration NAME ();`.
+    /// class, with the same parameter names, and each of the others needs a body.
+    /// Otherwise, hosts running this program would refuse to start with that data. Add new migrations after
+    /// the old ones. Once a migration has run on all your data, you can shorten it to `migration NAME ();`.
     ///
     /// This error also reports a parameter of a new migration that names no attribute of the deployed
     /// program. The migration would get 0, empty or `null` in place of the stored values.

@@ -118,7 +118,11 @@ impl Emitter<'_> {
             .take(count)
             .map(|id| self.table_ty(body.locals[id.index()].ty));
         let (pattern, types) = (values(&names), types(declared));
-        (quote!(let #pattern: #types = call.arguments(cx)?;), names)
+        let decode = match self.has_migrations {
+            true => quote!(migrated_arguments),
+            false => quote!(arguments),
+        };
+        (quote!(let #pattern: #types = call.#decode(cx)?;), names)
     }
 
     /// Generates the `ServerClass` that registers a server class with the runtime.

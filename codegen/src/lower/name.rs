@@ -138,6 +138,7 @@ impl<'a> Lower<'_, 'a> {
         self.facts.fields.push(FieldUse {
             field,
             is_own,
+            is_write: false,
             span,
         });
         typed(ExprKind::Field(Box::new(object), field), ty, span)

@@ -135,6 +135,12 @@ impl Lower<'_, '_> {
                     None => receiver(object),
                 };
                 self.facts.writes.push(Write { receiver, span });
+                self.facts.fields.push(crate::checker::FieldUse {
+                    field: *field,
+                    is_own: matches!(object.kind, ExprKind::This),
+                    is_write: true,
+                    span,
+                });
             }
         }
     }

@@ -123,7 +123,10 @@ impl<'a> Lower<'_, 'a> {
             self.report(Diagnostic::new(types::NOT_PRINTABLE, value.span, message).help(help));
             return typed(poison(span).kind, Type::String, span);
         }
-        self.facts.effects.reads_state |= program.holds_references(value.ty);
+        if program.holds_references(value.ty) {
+            self.facts.effects.reads_state = true;
+            self.facts.printed.push((value.ty, value.span));
+        }
         let builtin = if has_no_parts(value.ty) {
             Builtin::ToString
         } else {

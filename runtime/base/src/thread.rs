@@ -125,6 +125,18 @@ pub fn spawn<T: Send + 'static>(
     })
 }
 
+/// Runs `run` on a thread with [`STACK_BYTES`] of stack, and waits for it.
+///
+/// # Errors
+/// Fails if the operating system cannot create a thread.
+pub fn with_full_stack<T: Send>(name: &str, run: impl FnOnce() -> T + Send) -> io::Result<T> {
+    std::thread::scope(|scope| {
+        let builder = Builder::new().name(name.to_owned()).stack_size(STACK_BYTES);
+        let result = builder.spawn_scoped(scope, run)?.join();
+        Ok(result.unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+    })
+}
+
 /// Starts a thread for code that is not part of the runtime.
 ///
 /// # Errors

@@ -9,6 +9,8 @@ use super::class::Attribute;
 use super::context::Context;
 use super::exception::{Cause, Outcome, Predefined, Raised, without_details};
 use super::graph::{Decoder, Encoder};
+use super::migration::migrate_copies;
+use super::store::{AnyStore as _, Store};
 use super::value::Value;
 use cmsl_base::schema::Type;
 use cmsl_base::wire::{Reader, WireError};
@@ -170,6 +172,29 @@ impl<'a> Call<'a> {
                     .without_runtime_position())
             }
         }
+    }
+
+    /// Like `arguments`, in a program with migrations. They run on the objects that predate them, which an
+    /// earlier program may have sent, or stored for a waiting call or the constructor of keys.
+    ///
+    /// # Errors
+    /// `server_failed` if the bytes do not match the parameter types, or a migration raises an exception.
+    pub fn migrated_arguments<P: Parameters, S: Store>(&self, cx: &mut Context<S>) -> Outcome<P> {
+        let mut decoder =
+            Decoder::copy(self.arguments, self.has_names, S::erased_mut(cx).heap_mut());
+        let read = P::read_all(&mut decoder, &mut self.conversions.iter())
+            .and_then(|arguments| Ok((arguments, decoder.finish_unmigrated()?)));
+        let migrated = read
+            .map_err(|why| why.what)
+            .and_then(|(arguments, objects)| {
+                let outcome = migrate_copies(&objects, cx).map_err(|raised| {
+                    let (class, message) = raised.describe(cx);
+                    format!("the migration of an argument raised {class}: {message}")
+                });
+                outcome.map(|()| arguments)
+            });
+        self.is_unreadable.set(migrated.is_err());
+        migrated.map_err(|why| misread(&why))
     }
 
     /// Returns the reason why the method was not started, if any, for the host's log.

@@ -350,7 +350,7 @@ impl<S: AnyStore + ?Sized> Context<S> {
             Some(id) => id,
             None => raise_call_error(self.connector()?.with(cmsl_client::Client::my_host))?,
         };
-        let known = self.hosts()?.into_iter().find(|host| host.id == id);
+        let known = self.hosts()?.into_iter().find(|host| host.id() == id);
         Ok(known.unwrap_or_else(|| Host::with_id(id)))
     }
 }

@@ -72,7 +72,7 @@ pub(crate) struct Conversion {
     pub surplus: Option<Surplus>,
     /// The stored attributes that a `drop` discards. Set only for a state.
     pub dropped: Vec<String>,
-    /// Set if the objects of a state need migrations.
+    /// Set if the objects need migrations.
     pub predating: Option<Predating>,
 }
 
@@ -133,7 +133,8 @@ pub fn described_class(code: &super::Code, name: &str) -> Option<(&'static Class
 
 fn text_of(class: &ClassInfo) -> String {
     let migrations = class.declared_migrations();
-    let migrations = Vec::from_iter(migrations.iter().map(|it| (it.class, it.name)));
+    let marks = Vec::from_iter(migrations.iter().map(|it| (it.class, it.mark())));
+    let migrations = Vec::from_iter(marks.iter().map(|(class, mark)| (*class, &**mark)));
     text(
         class.stored_name(),
         present(class).attributes.into_iter(),
@@ -218,7 +219,7 @@ impl Definition {
         reading.map_err(|why| Damaged::unfit(why.as_str()))
     }
 
-    /// Returns `None` unless the objects of a state with this definition need migrations.
+    /// Returns `None` unless the objects with this definition need migrations.
     pub fn predating(&self) -> Option<&Predating> {
         self.reading.as_ref().ok()?.as_ref()?.predating.as_ref()
     }
@@ -238,17 +239,11 @@ impl Definition {
 impl Conversion {
     fn new(class: &'static ClassInfo, stored: &Stored<'_>, source: Source) -> Result<Self, String> {
         let (present, migrations) = (present(class), class.declared_migrations());
-        if source == Source::Message {
-            let is_needed = |it: &&Migration<'_>| !stored.applied.contains(&(it.class, it.name));
-            return match migrations.iter().find(is_needed) {
-                Some(Migration { class, name, .. }) => Err(format!(
-                    "an object of class `{class}` comes from a program without the migration `{name}`"
-                )),
-                None => Self::of_attributes(class, &present, &stored.attributes, source),
-            };
-        }
         let pending = stored.pending(&present, &migrations);
-        let pending = pending.map_err(|why| format!("{}: {}", why.what, why.advice))?;
+        let pending = pending.map_err(|why| match source {
+            Source::State => format!("{}: {}", why.what, why.advice),
+            Source::Message => other_migrations(&why.class, &why.name),
+        })?;
         let Some(first) = pending.indices.first().and_then(|it| migrations.get(*it)) else {
             return Self::of_attributes(class, &present, &stored.attributes, source);
         };
@@ -321,6 +316,11 @@ impl Conversion {
             predating: None,
         })
     }
+}
+
+/// Returns the error for an object in a message whose attributes would be misunderstood.
+pub(crate) fn other_migrations(class: &str, name: &str) -> String {
+    format!("the two programs differ in the migration `{name}` of class `{class}`")
 }
 
 /// Returns the stored attributes that `class` lacks. Returns `None` if there are none, or if the

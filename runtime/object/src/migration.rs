@@ -12,8 +12,14 @@
 //!   program and a corrected one can read it.
 
 use crate::class::{Attribute, ClassInfo, Object};
-use crate::served::Check;
+use crate::context::Context;
+use crate::definition::Definition;
+use crate::exception::Outcome;
+use crate::reference::Handle;
+use crate::served::{Check, Subject};
+use crate::store::{AnyStore as _, Store};
 use cmsl_base::schema::migration as schema;
+use std::sync::Arc;
 
 /// A migration that a class declares.
 #[derive(Clone, Copy)]
@@ -22,7 +28,7 @@ pub struct Migration {
     /// The name and the type of each old attribute.
     old: &'static [(&'static str, &'static str)],
     /// The position among all migrations of the program, and the function that runs it on one object.
-    pub(crate) body: Option<(u32, Check)>,
+    body: Option<(u32, Check)>,
 }
 
 impl Migration {
@@ -43,6 +49,30 @@ impl Migration {
         let (old, body) = (&[], None);
         Self { name, old, body }
     }
+
+    /// Returns the rank and the code of a pending migration.
+    pub(crate) fn body(&self) -> (u32, Check) {
+        (self.body).expect("an object that needs a retired migration cannot be decoded")
+    }
+}
+
+/// Migrates the objects that a call has brought from an earlier program.
+pub(crate) fn migrate_copies<S: Store>(
+    objects: &[(Handle, Arc<Definition>)],
+    cx: &mut Context<S>,
+) -> Outcome<()> {
+    let mut runs = Vec::new();
+    // A message has few definitions, but may have many objects.
+    for same in objects.chunk_by(|one, other| Arc::ptr_eq(&one.1, &other.1)) {
+        let pending = S::erased(cx).heap().pending_migrations(&same[0].1);
+        runs.extend(pending.into_iter().map(|(_, it)| (it.body(), same)));
+    }
+    runs.sort_by_key(|((rank, _), _)| *rank);
+    for ((_, run), same) in runs {
+        same.iter()
+            .try_for_each(|(object, _)| run(Subject::new(*object, cx)))?;
+    }
+    Ok(())
 }
 
 impl ClassInfo {

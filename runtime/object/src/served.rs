@@ -61,7 +61,11 @@ pub type Check = fn(Subject<'_>) -> Outcome<()>;
 /// The object for a [`Check`], with the context of its heap.
 pub struct Subject<'a>(Handle, &'a mut dyn Any);
 
-impl Subject<'_> {
+impl<'a> Subject<'a> {
+    pub(crate) fn new<S: Store>(object: Handle, cx: &'a mut Context<S>) -> Self {
+        Self(object, cx)
+    }
+
     /// # Errors
     /// The exception that `invariants` raises.
     pub fn check<T, S: Store>(

@@ -6,7 +6,7 @@
 
 use cmsl_codegen::ir::{ClassId, ClassKind, FieldId, Program};
 use cmsl_parser::Span;
-use cmsl_runtime::schema::migration::{Migration, Mismatch, Pending};
+use cmsl_runtime::schema::migration::{Mismatch, Pending};
 use cmsl_runtime::schema::{
     self, Attribute, Class, Declared, Misfit, Present, Schema, Step, Type, with_class_names,
 };
@@ -159,30 +159,18 @@ impl<'a> Compared<'a> {
             attributes: declared(&attributes),
             former: declared(&former),
         };
-        let all = self.program.migrations(id).into_iter();
-        let all = Vec::from_iter(all.map(|(owner, it)| {
-            (
-                self.program.stored_class_name(owner),
-                it,
-                self.program.old_attributes(it),
-            )
-        }));
-        let migrations = Vec::from_iter(all.iter().map(|(class, it, old)| Migration {
-            class,
-            name: &it.name,
-            old: old.iter().map(|(name, ty)| (&**name, &**ty)).collect(),
-            is_retired: it.method.is_none(),
-        }));
         let applied = class.migrations.iter();
         let applied = applied.map(|(owner, name)| (rename(owner).unwrap_or(owner), &**name));
-        match Pending::of(&migrations, &Vec::from_iter(applied), &present.line) {
-            Ok(pending) => {
-                let steps = schema::steps(&pending.extend(present), &declared(&stored));
-                (steps, Ok(pending.indices))
+        super::migrations::with_declared(self.program, id, |migrations| {
+            match Pending::of(migrations, &Vec::from_iter(applied), &present.line) {
+                Ok(pending) => {
+                    let steps = schema::steps(&pending.extend(present), &declared(&stored));
+                    (steps, Ok(pending.indices))
+                }
+                // The errors about the attributes would only follow from this one.
+                Err(mismatch) => (Vec::new(), Err(mismatch)),
             }
-            // The errors about the attributes would only follow from this one.
-            Err(mismatch) => (Vec::new(), Err(mismatch)),
-        }
+        })
     }
 
     /// Marks the classes whose objects are copied in arguments, results and exceptions.

@@ -4,12 +4,39 @@ use super::deployed::{Compared, Deployed};
 use cmsl_codegen::check::stored::{MESSAGE_CHANGED, MIGRATION_UNFIT};
 use cmsl_codegen::ir::{ClassId, Migration, Program};
 use cmsl_parser::Diagnostic;
+use cmsl_runtime::schema::migration::Migration as Declared;
 
 /// Returns the migrations of a class as its schema lists them.
 pub(super) fn of(program: &Program, class: ClassId) -> Vec<(String, String)> {
+    with_declared(program, class, |all| {
+        all.iter()
+            .map(|it| (it.class.to_owned(), it.mark()))
+            .collect()
+    })
+}
+
+/// Passes the migrations of a class to `run`, in the form that the rules of the hosts take.
+pub(super) fn with_declared<R>(
+    program: &Program,
+    class: ClassId,
+    run: impl FnOnce(&[Declared<'_>]) -> R,
+) -> R {
     let all = program.migrations(class).into_iter();
-    all.map(|(owner, it)| (program.stored_class_name(owner), it.name.clone()))
-        .collect()
+    let all = Vec::from_iter(all.map(|(owner, it)| {
+        (
+            program.stored_class_name(owner),
+            it,
+            program.old_attributes(it),
+        )
+    }));
+    run(&Vec::from_iter(all.iter().map(|(class, it, old)| {
+        Declared {
+            class,
+            name: &it.name,
+            old: old.iter().map(|(name, ty)| (&**name, &**ty)).collect(),
+            is_retired: it.method.is_none(),
+        }
+    })))
 }
 
 impl Compared<'_> {
@@ -35,10 +62,10 @@ impl Compared<'_> {
         let mut found = Vec::new();
         for (owner, migration) in firsts {
             found.extend(self.unknown_parameters(old, id, *owner, migration));
-            if old.is_argument || old.is_result {
+            if old.is_result {
                 let (class, name) = (self.program.class_name(*owner), &migration.name);
                 let what = format!(
-                    "running programs exchange objects of class `{class}`, which are refused without the \
+                    "running programs receive objects of class `{class}`, and will refuse them after the \
                      migration `{name}`"
                 );
                 let help = "upgrade those programs together with the hosts";

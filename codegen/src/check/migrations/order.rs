@@ -1,13 +1,14 @@
 //! Orders the classes that have migrations.
 //!
 //! The code of a migration sees other classes as they are now. So a class runs its migrations after those of
-//! its bases, and after those of each class with which it shares one of that class's attributes.
+//! its bases, and after those that change an attribute which it uses. If two classes change the same
+//! attribute, the one that has it goes first.
 
 use cmsl_parser::{Diagnostic, Span};
 
 use super::Uses;
 use crate::codes::classes::MIGRATION_ORDER;
-use crate::ir::{ClassId, Program};
+use crate::ir::{ClassId, FieldId, Program};
 
 /// Returns the classes in the order in which they run their migrations, or the error for a cycle.
 pub(super) fn of(
@@ -51,11 +52,18 @@ fn dependency(
     if program.derives_from(*one, *other) {
         return Some(program.class(*one).span);
     }
-    let shared = uses.iter().find(|(field, _)| {
-        let owner = program.field(*field).class;
-        program.derives_from(*other, owner)
-            && !program.derives_from(*one, owner)
-            && other_uses.iter().any(|it| it.0 == *field)
+    let has =
+        |class: ClassId, field: FieldId| program.derives_from(class, program.field(field).class);
+    let awaited = uses.iter().find(|used| {
+        let mut writes = other_uses
+            .iter()
+            .filter(|it| it.is_write && it.field == used.field);
+        // Objects of unrelated classes are different objects.
+        let is_shared = writes.any(|it| !(it.is_own && used.is_own));
+        let goes_first = has(*one, used.field)
+            && (!has(*other, used.field) || program.derives_from(*other, *one))
+            && uses.iter().any(|it| it.is_write && it.field == used.field);
+        is_shared && !goes_first
     });
-    shared.map(|(_, span)| *span)
+    awaited.map(|it| it.span)
 }

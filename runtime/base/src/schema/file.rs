@@ -71,7 +71,8 @@ pub struct Class {
     pub bases: Vec<String>,
     /// The attributes, inherited ones first.
     pub attributes: Vec<Attribute>,
-    /// The migrations, inherited ones first. Each has the stored name of its class, and its own name.
+    /// The migrations, inherited ones first. Each has the stored name of its class, and its
+    /// [mark](super::migration::Migration::mark).
     pub migrations: Vec<(String, String)>,
     /// The invariants, including inherited ones.
     pub invariants: Vec<Invariant>,
@@ -410,6 +411,7 @@ mod tests {
         let store = Class {
             name: own("store"),
             was: vec![own("shop")],
+            migrations: vec![(own("shop"), own("split(owner)"))],
             is_stored: true,
             is_server: true,
             is_in_blocks: true,

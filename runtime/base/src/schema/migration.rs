@@ -22,6 +22,24 @@ pub struct Migration<'a> {
     pub is_retired: bool,
 }
 
+impl Migration<'_> {
+    /// Returns the text with which stored objects record the migration, such as `split(name,owner)`. Its
+    /// changes were made to objects that lacked these attributes, so every reader must take away the same.
+    #[must_use]
+    pub fn mark(&self) -> String {
+        if self.is_retired {
+            return self.name.to_owned();
+        }
+        let mut names = Vec::from_iter(self.old.iter().map(|(name, _)| *name));
+        names.sort_unstable();
+        format!("{}({})", self.name, names.join(","))
+    }
+}
+
+fn name_in(mark: &str) -> &str {
+    mark.split_once('(').map_or(mark, |(name, _)| name)
+}
+
 /// A reason why the migrations of the current program do not fit those that stored objects have had.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -48,17 +66,19 @@ pub struct Pending<'a> {
 
 impl<'a> Pending<'a> {
     /// Compares the `migrations` of a class and its bases with those that were `applied` to stored objects,
-    /// each given by its class and name. `line` has the stored names of the class and its bases.
+    /// each given by its class and [mark](Migration::mark). `line` has the stored names of the class and its bases.
     ///
     /// # Errors
-    /// Fails if the program lacks an applied migration, declares a new one before it, or has retired one
-    /// that is still needed.
+    /// Fails if the program lacks an applied migration, gives it other parameters, declares a new one before
+    /// it, or has retired one that is still needed.
     pub fn of(
         migrations: &'a [Migration<'a>],
         applied: &[(&str, &str)],
         line: &[&str],
     ) -> Result<Self, Mismatch> {
-        let is_applied = |it: &Migration<'_>| applied.contains(&(it.class, it.name));
+        let is_applied = |it: &Migration<'_>| {
+            (applied.iter()).any(|&(class, mark)| (class, name_in(mark)) == (it.class, it.name))
+        };
         let mismatch = |class: &str, name: &str, what: String, advice: String| Mismatch {
             class: class.to_owned(),
             name: name.to_owned(),
@@ -66,15 +86,28 @@ impl<'a> Pending<'a> {
             advice,
         };
         // The migrations of a former base concern only the attributes of that base.
-        for &(class, name) in applied.iter().filter(|it| line.contains(&it.0)) {
-            if !(migrations.iter()).any(|it| (it.class, it.name) == (class, name)) {
-                let what = format!("after the migration `{name}`, which this program lacks");
-                let advice = format!(
-                    "keep at least `migration {name} ();` in the class, or restore a backup from \
-                     before the migration"
-                );
-                return Err(mismatch(class, name, what, advice));
-            }
+        for &(class, mark) in applied.iter().filter(|it| line.contains(&it.0)) {
+            let name = name_in(mark);
+            let (what, advice) = match migrations
+                .iter()
+                .find(|it| (it.class, it.name) == (class, name))
+            {
+                Some(it) if it.is_retired || mark == name || it.mark() == mark => continue,
+                Some(_) => (
+                    format!(
+                        "after the migration `{mark}`, which has other parameters in this program"
+                    ),
+                    "restore its parameters, and add a new migration for the rest".to_owned(),
+                ),
+                None => (
+                    format!("after the migration `{name}`, which this program lacks"),
+                    format!(
+                        "keep at least `migration {name} ();` in the class, or restore a backup from \
+                         before the migration"
+                    ),
+                ),
+            };
+            return Err(mismatch(class, name, what, advice));
         }
         let mut indices = Vec::new();
         for (index, it) in migrations.iter().enumerate() {
@@ -193,8 +226,11 @@ mod tests {
         let removed = what(&migrations, &[("c", "zero")]).unwrap();
         assert!(removed.ends_with("`zero`, which this program lacks"));
         assert_eq!(what(&migrations, &[("former_base", "zero")]), None);
+        let changed = what(&migrations, &[("c", "one(x)")]).unwrap();
+        assert!(changed.ends_with("`one(x)`, which has other parameters in this program"));
+        assert_eq!(what(&migrations, &[("c", "one()")]), None);
         migrations[0].is_retired = true;
         assert!(what(&migrations, &[]).unwrap().ends_with("has no body"));
-        assert_eq!(what(&migrations, &[("c", "one")]), None);
+        assert_eq!(what(&migrations, &[("c", "one(x)")]), None);
     }
 }

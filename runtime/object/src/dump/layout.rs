@@ -1,6 +1,6 @@
 //! The members under which a dump lists the attributes of a class, and the types of a call's arguments.
 
-use crate::definition::{Classes, stored};
+use crate::definition::{Classes, Definition, Source, stored};
 use cmsl_base::schema::{Signature, Type};
 
 /// A class, as one of its definitions describes it.
@@ -30,10 +30,13 @@ impl Layout {
             attributes.push((member, parsed(it.is)?));
         }
         let present = classes.number(class).and_then(|number| classes.at(number));
-        Ok(Self {
-            class: present.map_or(class, |it| it.name).to_owned(),
-            attributes,
-        })
+        let mut class = present.map_or(class, |it| it.name).to_owned();
+        // The argument of a stored call is migrated only when the call runs. No load may take it as current.
+        let stored = Definition::new(definition, classes, Source::Message);
+        if stored.predating().is_some() {
+            class.push_str(" (before a migration)");
+        }
+        Ok(Self { class, attributes })
     }
 }
 

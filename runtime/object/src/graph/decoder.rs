@@ -18,7 +18,8 @@ use super::{OMITTED_MAX, tag};
 use crate::Damaged;
 use crate::class::{Attribute, Class, Object};
 use crate::definition::{
-    Conversion, DefaultAttribute, Definition, Definitions, Step, converted, skip_value,
+    Conversion, DefaultAttribute, Definition, Definitions, Step, converted, other_migrations,
+    skip_value,
 };
 use crate::heap::Heap;
 use crate::migration::with_old_mut;
@@ -69,6 +70,8 @@ struct Copies {
     /// Number of omitted values in the collections so far.
     omitted: usize,
     definitions: Definitions,
+    /// The objects that predate a migration, as indices into `named`.
+    unmigrated: Vec<(usize, Arc<Definition>)>,
 }
 
 impl<'h> Decoder<'h> {
@@ -79,6 +82,7 @@ impl<'h> Decoder<'h> {
             begun: 0,
             omitted: 0,
             definitions: heap.definitions.of_message(),
+            unmigrated: Vec::new(),
         };
         Decoder {
             reader: Reader::new(bytes),
@@ -331,6 +335,28 @@ impl<'h> Decoder<'h> {
     /// # Errors
     /// [`Damaged`] if an object is missing or bytes are left over.
     pub(crate) fn finish(mut self) -> Result<(), Damaged> {
+        self.read_objects()?;
+        let unmigrated = self.copies.as_ref().and_then(|it| it.unmigrated.first());
+        match unmigrated.and_then(|(_, it)| self.heap.pending_migrations(it).into_iter().next()) {
+            Some((class, it)) => Err(Damaged::unfit(other_migrations(class.name, it.name))),
+            None => Ok(()),
+        }
+    }
+
+    /// Like `finish`, but accepts copies that predate a migration, and returns them.
+    pub(crate) fn finish_unmigrated(mut self) -> Result<Vec<(Handle, Arc<Definition>)>, Damaged> {
+        self.read_objects()?;
+        let Some(Copies {
+            named, unmigrated, ..
+        }) = self.copies
+        else {
+            return Ok(Vec::new());
+        };
+        let placed = |(index, definition)| Some((named.get::<usize>(index)?.1?, definition));
+        Ok(unmigrated.into_iter().filter_map(placed).collect())
+    }
+
+    fn read_objects(&mut self) -> Result<(), Damaged> {
         while let Some(position) = self.next_copy() {
             let object = self.object()?;
             let handle = self.resolve_copy(position, Some(object.info().table))?;
@@ -362,7 +388,7 @@ impl<'h> Decoder<'h> {
                 self.check_class(object, class)?;
             }
         }
-        Ok(self.reader.finish()?)
+        Ok(self.reader.clone().finish()?)
     }
 
     /// Puts a decoded object into the slot that was reserved for it.
@@ -644,7 +670,12 @@ impl<'h> Decoder<'h> {
         {
             self.heap.skipped.note(definition)?;
             if reading.predating.is_some() {
-                self.heap.note_unmigrated(definition.number()?, definition);
+                match &mut self.copies {
+                    Some(copies) => copies
+                        .unmigrated
+                        .push((copies.begun - 1, Arc::clone(definition))),
+                    None => self.heap.note_unmigrated(definition.number()?, definition),
+                }
             }
             self.converted_object(reading, &mut *object)?;
             return Ok(object);

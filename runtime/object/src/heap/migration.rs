@@ -2,7 +2,9 @@
 
 use super::Heap;
 use super::command::{CLASS, Writes};
+use crate::class::ClassInfo;
 use crate::definition::Definition;
+use crate::migration::Migration;
 use crate::reference::Handle;
 use crate::tracer::trace_object;
 use std::collections::{BTreeMap, BTreeSet};
@@ -31,6 +33,22 @@ impl Heap {
     pub(crate) fn is_unmigrated_when_committed(&self) -> bool {
         let defined = self.undo.front().map_or(usize::MAX, |it| it.defined);
         !self.unmigrated_at(defined).is_empty()
+    }
+
+    /// Returns the migrations that objects with this definition need, each with the class that declares it.
+    pub(crate) fn pending_migrations(
+        &self,
+        definition: &Definition,
+    ) -> Vec<(ClassInfo, &'static Migration)> {
+        let class = definition.number().ok().and_then(|it| self.class_at(it));
+        let all = class.map_or_else(Vec::new, ClassInfo::all_migrations);
+        let pending = definition
+            .predating()
+            .into_iter()
+            .flat_map(|it| &it.pending);
+        pending
+            .filter_map(|index| all.get(*index).copied())
+            .collect()
     }
 
     /// Notes the definition of a decoded object that predates a migration.

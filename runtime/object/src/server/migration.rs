@@ -13,6 +13,7 @@ use crate::agenda::{Change, MigrationChange, MigrationFailure};
 use crate::heap::DEFINED;
 use crate::limits::{CallLimits, Shortage};
 use crate::{Damaged, Environment, Execution, Executors, raised};
+use cmsl_base::thread::with_full_stack;
 use cmsl_client::call::atomic::STEP;
 use cmsl_client::call::load::PIECE_BYTES_MAX;
 use cmsl_client::call::queued::{AWAIT, DROP_TIMERS, ORPHAN, TICK, WITHDRAW};
@@ -227,8 +228,9 @@ impl Replica {
     }
 
     /// Keeps an endless migration from blocking the server again at once.
-    pub(super) fn abandon_migration(&mut self, environment: &Environment) {
-        if self.is_unmigrated() {
+    pub(super) fn abandon_migration(&mut self, is_tick: bool, environment: &Environment) {
+        // A leader migrates only in ticks. Any other call is an interrupted method of the previous program.
+        if self.is_unmigrated() && (is_tick || !has_leader(environment)) {
             let message = "an operator has abandoned the migration";
             self.record_migration_failure(message, Some(ABANDONED_DELAY), environment);
         }
@@ -265,7 +267,10 @@ impl Replica {
             },
             ..Environment::isolated(cmsl_base::wall::system_time().nanos(), 0)
         };
-        let migrated = self.migrate(&environment).map_err(Stopped::into_message)?;
+        // The code of the program expects the stack of a runtime thread.
+        let migrated = with_full_stack("migration", || self.migrate(&environment));
+        let migrated = migrated.map_err(|why| format!("cannot start a thread: {why}"))?;
+        let migrated = migrated.map_err(Stopped::into_message)?;
         self.heap_mut().discard_oldest_undo();
         Ok(migrated.names)
     }

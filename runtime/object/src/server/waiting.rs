@@ -205,7 +205,9 @@ impl Replica {
         if is_tick {
             self.abandon_tick(begun.is_empty() && !self.is_unmigrated(), environment);
         }
-        self.abandon_migration(environment);
+        if begun.is_empty() {
+            self.abandon_migration(is_tick, environment);
+        }
         Execution {
             verdict: Verdict::Raised,
             ..self.nothing(reply)

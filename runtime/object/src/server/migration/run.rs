@@ -2,7 +2,7 @@
 
 use crate::Environment;
 use crate::exception::{Cause, Outcome, Predefined, Raised};
-use crate::heap::{NoDelta, Retention, Unmigrated};
+use crate::heap::{Heap, NoDelta, Retention, Unmigrated};
 use crate::limits::{self, CallLimits, Exceeded};
 use crate::reference::Handle;
 use crate::served::Check;
@@ -72,8 +72,9 @@ impl Replica {
         let limits = CallLimits {
             time: None,
             // A counted call waits for its memory, and its limit is on the total of all its values.
+            // The highest limit would mean that it is not counted.
             memory_bytes: match environment.limits.is_counted {
-                true => u64::MAX,
+                true => u64::MAX - 1,
                 false => environment.limits.memory_bytes,
             },
             ..environment.limits
@@ -115,14 +116,8 @@ impl Replica {
     fn tasks(&self, unmigrated: &Unmigrated) -> Vec<Task> {
         let mut tasks = BTreeMap::new();
         for (&number, definition) in unmigrated {
-            let class = self.heap().class_at(number);
-            let all = class.map_or_else(Vec::new, |it| it.all_migrations());
-            let pending = definition
-                .predating()
-                .into_iter()
-                .flat_map(|it| &it.pending);
-            for (owner, migration) in pending.filter_map(|index| all.get(*index)) {
-                let (rank, run) = (migration.body).expect("no object needs a retired migration");
+            for (owner, migration) in self.heap().pending_migrations(definition) {
+                let (rank, run) = migration.body();
                 let task = tasks.entry(rank).or_insert_with(|| Task {
                     name: format!("{}::{}", owner.name, migration.name),
                     run,
@@ -143,6 +138,8 @@ impl Replica {
         position: &mut Position,
     ) -> Outcome<()> {
         let heap = self.heap();
+        let mut classes = unmigrated.keys().filter_map(|it| heap.class_at(*it));
+        let has_invariants = classes.any(|it| it.check.is_some());
         let keys = match heap.partition() {
             Some(partition) => partition.keys().map(Some).collect(),
             None => vec![None],
@@ -150,8 +147,11 @@ impl Replica {
         for key in keys {
             self.heap_mut().select(key.as_deref());
             position.key = key;
-            let own = self.heap().own();
-            let objects = own.map_or_else(Vec::new, |it| self.heap().reachable_of(it, unmigrated));
+            let reachable = |heap: &Heap| {
+                heap.own()
+                    .map_or_else(Vec::new, |it| heap.reachable_of(it, unmigrated))
+            };
+            let objects = reachable(self.heap());
             for (index, task) in tasks.iter_mut().enumerate() {
                 position.task = Some(index);
                 for (object, _) in objects.iter().filter(|it| task.classes.contains(&it.1)) {
@@ -161,6 +161,10 @@ impl Replica {
                 }
             }
             position.task = None;
+            // A migration may have removed objects because they are invalid.
+            let objects = has_invariants
+                .then(|| reachable(self.heap()))
+                .unwrap_or_default();
             (objects.iter()).try_for_each(|(object, _)| self.check_migrated(*object))?;
         }
         Ok(())
