@@ -55,6 +55,7 @@ mod narrowing;
 mod operands;
 mod parts;
 mod place;
+mod pop;
 mod positions;
 mod print;
 mod reserved;

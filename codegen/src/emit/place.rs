@@ -22,14 +22,14 @@ use crate::ir::{
 };
 
 /// A place whose object and indexes have been evaluated.
-struct Prepared {
+pub(super) struct Prepared {
     /// The `let` statements that evaluate the object and the indexes.
-    before: TokenStream,
+    pub before: TokenStream,
     /// The reference to the object that holds the attribute, as in `object.set(…)`.
-    object: TokenStream,
+    pub object: TokenStream,
     /// The index or key of each step. The tokens are empty for a step that selects the `code` or
     /// `message` of an `error` value.
-    steps: Vec<TokenStream>,
+    pub steps: Vec<TokenStream>,
 }
 
 /// How a change uses the indexes of its place, which determines whether they need variables.
@@ -191,45 +191,6 @@ impl BodyEmitter<'_> {
         };
         let before = prepared.before;
         let tokens = quote!({ #before let value = #value; #write value });
-        Code::new(tokens, Level::Block, Cx::Writes)
-    }
-
-    /// Generates the removal of the element that the list's method `select` returns with its index.
-    fn pop(&mut self, select: TokenStream, place: &Place, prepared: Prepared) -> Code {
-        let (root, object) = (&place.root, &prepared.object);
-        let keys = place.steps.iter().zip(&prepared.steps);
-        let keys: Vec<TokenStream> = keys
-            .map(|(step, key)| match step.kind {
-                StepKind::Key(_) => quote!(&#key),
-                _ => key.clone(),
-            })
-            .collect();
-        let constant = self.root_constant(root);
-        let remove = |holder: TokenStream, keys: &[TokenStream]| quote!(#holder #(.at_mut(#keys)?)*.remove(part_2));
-        let change = match (root, prepared.steps.first()) {
-            (PlaceRoot::Local(_), _) => {
-                let remove = remove(self.root_place(root, object), &keys);
-                quote!(#remove?;)
-            }
-            (PlaceRoot::Field(_, field), None) => {
-                self.edit_field(*field, &prepared, quote!(ListEdit::Remove(part_2)))
-            }
-            (PlaceRoot::Field(..), Some(first)) => {
-                let remove = remove(quote!(part_1), &keys[1..]);
-                quote!(#object.update_at(#constant, &#first, |part_1| #remove, cx)?;)
-            }
-            (PlaceRoot::Global(_), _) => {
-                let remove = remove(quote!(whole), &keys);
-                quote!(#object.update(#constant, |whole| #remove, cx)?;)
-            }
-        };
-        let (before, list) = (&prepared.before, self.root_place(root, object));
-        let tokens = quote!({
-            #before
-            let (part_2, value) = #list #(.at_ref(#keys)?)*.#select()?;
-            #change
-            value
-        });
         Code::new(tokens, Level::Block, Cx::Writes)
     }
 
@@ -462,7 +423,12 @@ impl BodyEmitter<'_> {
         }
     }
 
-    fn edit_field(&self, field: FieldId, prepared: &Prepared, edit: TokenStream) -> TokenStream {
+    pub(super) fn edit_field(
+        &self,
+        field: FieldId,
+        prepared: &Prepared,
+        edit: TokenStream,
+    ) -> TokenStream {
         let object = &prepared.object;
         let constant = self.field_constant(field);
         match self.program().field(field).inverse {
