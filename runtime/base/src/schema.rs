@@ -101,12 +101,14 @@ impl Misfit {
     /// Describes the problem.
     #[must_use]
     pub fn what(&self) -> String {
-        // A stored type marks the predefined names that a class could also have, as in `::decimal`.
+        // A stored type marks the predefined names that a class could also have, as in `::decimal`,
+        // and the generic types that release 0.3.0 lacks, as in `optional<int>!`.
         let marked = self.with_stored_types();
         marked
             .replace("`::", "`")
             .replace("<::", "<")
             .replace(" ::", " ")
+            .replace(">!", ">")
     }
 
     fn with_stored_types(&self) -> String {

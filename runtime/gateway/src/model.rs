@@ -41,6 +41,8 @@ pub enum Type {
     /// A list, a set, a bag, or an array with its length if that is declared.
     List(Box<Type>, Option<usize>),
     Map(Box<Type>, Box<Type>),
+    Optional(Box<Type>),
+    Tuple(Vec<Type>),
 }
 
 /// The attributes that the objects of a class have in a message.
@@ -123,7 +125,7 @@ impl Function {
 
 /// Returns a type as a signature has it.
 pub fn without_enum_values(ty: &str) -> String {
-    String::from_iter(ty.split('}').filter_map(|it| it.split(" {").next()))
+    String::from_iter(ty.split(['}', '!']).filter_map(|it| it.split(" {").next()))
 }
 
 pub struct Model {
@@ -268,6 +270,12 @@ impl Model {
             schema::Type::Reference(class) => Type::Reference(self.index(class)),
             schema::Type::Keyed(class) => Type::Keyed(self.index(class)),
             schema::Type::Enumeration(values) => Type::Scalar(Scalar::Enum(values.clone())),
+            schema::Type::Optional(content) => Type::Optional(inner(content)?),
+            schema::Type::Tuple(of) => Type::Tuple(
+                of.iter()
+                    .map(|it| self.convert(it))
+                    .collect::<Option<_>>()?,
+            ),
             schema::Type::Collection(kind, of) => match (kind, &of[..]) {
                 (Kind::Map, [key, value]) => Type::Map(inner(key)?, inner(value)?),
                 (Kind::List, [schema::Type::Plain(name)]) if name == "octet" => Type::Octets,

@@ -33,6 +33,8 @@ pub mod int;
 mod list;
 mod map;
 pub mod math;
+pub mod optional;
+mod order;
 mod pieces;
 mod primitive;
 mod printer;
@@ -42,6 +44,7 @@ mod text;
 pub mod time;
 mod timer;
 mod tree;
+mod tuple;
 
 #[cfg(test)]
 mod tests;
@@ -143,11 +146,7 @@ pub trait Value: Clone + PartialEq + Default + Send + Sync + 'static {
     /// Appends an edit that turns `old` into this value, and returns whether they differ.
     #[doc(hidden)]
     fn write_edit(&self, old: &Self, out: &mut Encoder) -> bool {
-        let differs = !self.is_identical(old);
-        if differs {
-            edit::write_whole(self, out);
-        }
-        differs
+        edit::write_if_changed(self, old, out)
     }
 
     /// Decodes and applies one edit from a delta, which is a change that another replica made to

@@ -102,6 +102,48 @@ impl<K: Ord, V, F: Form<K, Shown: Ord>, G: Form<V>> Form<BTreeMap<K, V>> for Ent
     }
 }
 
+/// An option whose value has the form `F`.
+impl<T, F: Form<T>> Form<Option<T>> for Option<F> {
+    type Shown = Option<F::Shown>;
+
+    fn show(value: &Option<T>) -> Option<Self::Shown> {
+        value
+            .as_ref()
+            .map_or(Some(None), |it| F::show(it).map(Some))
+    }
+
+    fn read(shown: Self::Shown) -> Result<Option<T>, String> {
+        shown.map(F::read).transpose()
+    }
+}
+
+/// The form of a tuple is the tuple of the forms of its elements.
+macro_rules! tuples {
+    ($(($($index:tt $form:ident $ty:ident),*);)*) => {$(
+        impl<$($ty, $form: Form<$ty>),*> Form<($($ty,)*)> for ($($form,)*) {
+            type Shown = ($($form::Shown,)*);
+
+            fn show(value: &($($ty,)*)) -> Option<Self::Shown> {
+                Some(($($form::show(&value.$index)?,)*))
+            }
+
+            fn read(shown: Self::Shown) -> Result<($($ty,)*), String> {
+                Ok(($($form::read(shown.$index)?,)*))
+            }
+        }
+    )*};
+}
+
+tuples! {
+    (0 A S, 1 B T);
+    (0 A S, 1 B T, 2 C U);
+    (0 A S, 1 B T, 2 C U, 3 D V);
+    (0 A S, 1 B T, 2 C U, 3 D V, 4 E W);
+    (0 A S, 1 B T, 2 C U, 3 D V, 4 E W, 5 F X);
+    (0 A S, 1 B T, 2 C U, 3 D V, 4 E W, 5 F X, 6 G Y);
+    (0 A S, 1 B T, 2 C U, 3 D V, 4 E W, 5 F X, 6 G Y, 7 H Z);
+}
+
 macro_rules! texts {
     ($($form:ident: $ty:ty, $example:literal, $show:expr, $read:expr;)*) => {$(
         #[doc = concat!("Text such as `", $example, "`.")]

@@ -6,7 +6,9 @@
 //! `decode` reads a value, and `finish` converts it once the objects have been read.
 
 mod collections;
+mod optional;
 mod times;
+mod tuples;
 
 use super::cluster::Cluster;
 use cmsl_object::value::{Text, Value};

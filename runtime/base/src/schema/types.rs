@@ -1,5 +1,9 @@
 //! Parses the attribute types that are stored with a server's state, and defines which stored types
 //! convert to which when a new version of the program changes an attribute's type.
+//!
+//! Release 0.3.0 takes a generic type that it does not know for one whose values have no bytes, and would
+//! misread what follows such a value. The stored form of every newer generic type therefore ends with
+//! `!`, as in `optional<int>!`, which that release rejects. Signatures omit the mark.
 
 /// Maximum nesting depth of a type.
 const DEPTH_MAX: usize = 300;
@@ -17,6 +21,10 @@ pub enum Type {
     Enumeration(Vec<String>),
     /// A collection with its element type, or with the key and value types of a map.
     Collection(Kind, Vec<Type>),
+    /// `optional<…>`, encoded as a boolean and then the value if there is one.
+    Optional(Box<Type>),
+    /// `tuple<…>`, encoded as its elements in order.
+    Tuple(Vec<Type>),
     /// A type whose values are never stored: futures and extern Rust objects.
     Nothing,
 }
@@ -63,12 +71,6 @@ const PLAIN: [&str; 23] = [
     "void",
 ];
 const KEYED: &str = "keyed ";
-const COLLECTIONS: [(&str, Kind); 4] = [
-    ("list", Kind::List),
-    ("set", Kind::Set),
-    ("bag", Kind::Bag),
-    ("map", Kind::Map),
-];
 
 /// Returns the width in bits of an integer type and whether it is signed, or `None` for other
 /// types.
@@ -124,12 +126,9 @@ impl Text<'_> {
             while self.takes(',') {
                 elements.push(self.ty()?);
             }
-            let known = COLLECTIONS.into_iter().find(|(known, _)| *known == name);
-            let is_whole = self.takes('>') && elements.len() == 1 + usize::from(name == "map");
-            match known {
-                Some((_, kind)) => is_whole.then_some(Type::Collection(kind, elements))?,
-                None => Type::Nothing,
-            }
+            self.takes('>').then_some(())?;
+            self.takes('!');
+            generic(&name, elements)?
         } else if PLAIN.contains(&name.as_str()) {
             Type::Plain(name)
         } else if let Some(class) = name.strip_prefix(KEYED) {
@@ -151,6 +150,21 @@ impl Text<'_> {
         self.depth -= 1;
         Some(ty)
     }
+}
+
+/// Returns the generic type with this name and these type arguments.
+fn generic(name: &str, mut arguments: Vec<Type>) -> Option<Type> {
+    let kind = match (name, arguments.len()) {
+        ("list", 1) => Kind::List,
+        ("set", 1) => Kind::Set,
+        ("bag", 1) => Kind::Bag,
+        ("map", 2) => Kind::Map,
+        ("optional", 1) => return arguments.pop().map(Box::new).map(Type::Optional),
+        ("tuple", 2..) => return Some(Type::Tuple(arguments)),
+        ("future", 1) => return Some(Type::Nothing),
+        _ => return None,
+    };
+    Some(Type::Collection(kind, arguments))
 }
 
 impl Type {
@@ -187,6 +201,11 @@ impl Type {
                 };
                 fits && of.iter().zip(others).all(|(of, other)| of.becomes(other))
             }
+            (Type::Optional(was), Type::Optional(is)) => was.becomes(is),
+            (Type::Tuple(of), Type::Tuple(others)) => {
+                of.len() == others.len()
+                    && of.iter().zip(others).all(|(of, other)| of.becomes(other))
+            }
             _ => false,
         }
     }
@@ -196,7 +215,10 @@ impl Type {
     pub fn classes(&self) -> Vec<&str> {
         match self {
             Type::Reference(class) | Type::Keyed(class) => vec![class],
-            Type::Collection(_, of) => of.iter().flat_map(Type::classes).collect(),
+            Type::Collection(_, of) | Type::Tuple(of) => {
+                of.iter().flat_map(Type::classes).collect()
+            }
+            Type::Optional(content) => content.classes(),
             Type::Plain(_) | Type::Enumeration(_) | Type::Nothing => Vec::new(),
         }
     }
@@ -210,7 +232,9 @@ impl Type {
                 let lost = was.iter().filter(|value| place_of(value, is).is_none());
                 lost.map(String::as_str).collect()
             }
-            (Type::Collection(_, of), Type::Collection(_, others)) => {
+            (Type::Optional(was), Type::Optional(is)) => was.lost(is),
+            (Type::Collection(_, of), Type::Collection(_, others))
+            | (Type::Tuple(of), Type::Tuple(others)) => {
                 let pairs = of.iter().zip(others);
                 pairs.flat_map(|(of, other)| of.lost(other)).collect()
             }
@@ -272,6 +296,9 @@ mod tests {
             "int[]",
             "int>",
             "list<>x",
+            "optional<int, int>!",
+            "tuple<int>!",
+            "variant<int, string>",
         ] {
             assert_eq!(Type::parse(wrong), None, "{wrong}");
         }
@@ -282,6 +309,10 @@ mod tests {
     fn only_the_names_of_classes_are_replaced() {
         let renamed = |ty| with_class_names(ty, |name| (name == "item").then_some("a::b"));
         assert_eq!(renamed("item[3]"), "a::b[3]");
+        assert_eq!(
+            renamed("tuple<item, optional<int>!, item>!"),
+            "tuple<a::b, optional<int>!, a::b>!"
+        );
         assert_eq!(renamed("list<keyed item>"), "list<keyed a::b>");
         assert_eq!(
             renamed("map<item {item, items}, list<item>>"),
@@ -298,6 +329,9 @@ mod tests {
             ("float", "double"),
             ("list<short>", "list<int>"),
             ("short[3]", "int[5]"),
+            ("optional<int>!", "optional<long>!"),
+            ("map<tuple<int, a>!, float>", "map<tuple<long, a>!, double>"),
+            ("tuple<short, string>", "tuple<int, string>"),
             ("level {low}", "level {high, low}"),
             ("account", "account"),
         ] {
@@ -311,6 +345,11 @@ mod tests {
             ("long", "string"),
             ("list<int>", "set<int>"),
             ("int[5]", "int[3]"),
+            ("optional<long>!", "optional<int>!"),
+            ("optional<int>!", "int"),
+            ("optional<int>!", "future<void>"),
+            ("tuple<int, int>!", "tuple<int, int, int>!"),
+            ("tuple<int, string>!", "tuple<string, int>!"),
             ("int[3]", "list<int>"),
             ("account", "store"),
             ("level {low}", "int"),

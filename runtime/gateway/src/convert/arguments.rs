@@ -222,6 +222,12 @@ fn encode_parsed(
             (Some(json @ Json::Text(text)), Source::Query(_), Type::Scalar(ty)) => {
                 encoder.text(ty, text, json)
             }
+            (Some(json @ Json::Text(text)), Source::Query(_), Type::Optional(content))
+                if let Type::Scalar(ty) = &**content =>
+            {
+                encoder.out.bool(true);
+                encoder.text(ty, text, json)
+            }
             (json, ..) => encoder.value(ty, json.unwrap_or(default), None),
         }
         .map_err(located)?;
@@ -246,7 +252,9 @@ pub(super) fn zero(ty: &Type, to: &mut Writer) {
             to.length(*length);
             return (0..*length).for_each(|_| zero(item, to));
         }
+        Type::Tuple(of) => return of.iter().for_each(|element| zero(element, to)),
         Type::Octets
+        | Type::Optional(_)
         | Type::Blob
         | Type::Reference(_)
         | Type::Keyed(_)
@@ -330,6 +338,18 @@ impl<'j> Encoder<'_, '_, 'j> {
                 return Err(expected(&format!("an array of length {length}"), json));
             }
             (Type::List(..), _) => return Err(expected("an array", json)),
+            (Type::Optional(_), Json::Null) => self.out.bool(false),
+            (Type::Optional(content), _) => {
+                self.out.bool(true);
+                self.value(content, json, None)?;
+            }
+            (Type::Tuple(of), Json::Array(items)) if of.len() == items.len() => {
+                let mut elements = of.iter().zip(items);
+                elements.try_for_each(|(ty, json)| self.value(ty, json, None))?;
+            }
+            (Type::Tuple(of), _) => {
+                return Err(expected(&format!("an array of length {}", of.len()), json));
+            }
             (Type::Map(key, value), _) => match &**key {
                 Type::Scalar(key) => self.map(key, value, json)?,
                 key => self.entries(key, value, json)?,

@@ -84,6 +84,9 @@ impl<'a> Message<'a> {
             Type::List(item, _) => {
                 (0..from.count(1).ok()?).try_for_each(|_| self.skip(item, level, from))?
             }
+            Type::Optional(content) if from.bool().ok()? => self.skip(content, level, from)?,
+            Type::Optional(_) => {}
+            Type::Tuple(of) => of.iter().try_for_each(|it| self.skip(it, level, from))?,
             Type::Map(key, value) => (0..from.count(1).ok()?).try_for_each(|_| {
                 self.skip(key, level, from)?;
                 self.skip(value, level, from)

@@ -215,6 +215,23 @@ impl Printer<'_, '_> {
                     })
                 })?;
             }
+            (Type::Optional(content), own) => match (from.bool()?, own) {
+                (false, _) => self.optional(None),
+                (true, Type::Optional(own)) => self.value((content, own), from)?,
+                (true, _) => self.value((content, content), from)?,
+            },
+            (Type::Tuple(of), own) => {
+                let own = match own {
+                    Type::Tuple(own) if own.len() == of.len() => own,
+                    _ => of,
+                };
+                let mut elements = of.iter().zip(own).enumerate();
+                self.nested(*b"[]", |this| {
+                    elements.try_for_each(|(index, types)| {
+                        this.item(index, |this| this.value(types, from))
+                    })
+                })?;
+            }
             (Type::Map(key, value), Type::Map(own_key, own)) => {
                 self.map((key, own_key), (value, own), from)?
             }

@@ -4,7 +4,7 @@
 //! The input is either a whole value or an *edit*: the encoded change to one attribute in a delta,
 //! which replaces the value or changes a collection in place.
 
-use crate::value::edit::{self, APPEND, END, SET, SEVERAL, keyed, list};
+use crate::value::edit::{self, APPEND, END, SET, SEVERAL, content, keyed, list};
 use crate::{Damaged, Decoder};
 use cmsl_base::schema::{Kind, Type, place_of, whole};
 use cmsl_base::wire::Writer;
@@ -35,6 +35,10 @@ fn start_of(was: &Type, is: &Type, to: &mut Writer) {
                 elements.for_each(|(was, is)| start_of(was, is, to));
             }
         }
+        (Type::Tuple(was), Type::Tuple(is)) => {
+            let elements = was.iter().zip(is);
+            elements.for_each(|(was, is)| start_of(was, is, to));
+        }
         _ => zero(is, to),
     }
 }
@@ -57,7 +61,12 @@ fn zero(ty: &Type, to: &mut Writer) {
             _ => 8,
         },
         Type::Nothing => 0,
-        Type::Reference(_) | Type::Keyed(_) | Type::Enumeration(_) | Type::Collection(..) => 1,
+        Type::Tuple(of) => return of.iter().for_each(|element| zero(element, to)),
+        Type::Reference(_)
+        | Type::Keyed(_)
+        | Type::Enumeration(_)
+        | Type::Collection(..)
+        | Type::Optional(_) => 1,
     };
     to.raw([0; 8].get(..bytes).unwrap_or_default());
 }
@@ -101,6 +110,18 @@ pub(crate) fn convert(
                 others.iter().for_each(|element| zero(element, to));
             }
             Ok(())
+        }
+        (Type::Optional(was), Type::Optional(is)) => {
+            let has_value = from.reader().bool()?;
+            to.bool(has_value);
+            match has_value {
+                true => convert(was, is, from, to),
+                false => Ok(()),
+            }
+        }
+        (Type::Tuple(was), Type::Tuple(is)) => {
+            let mut elements = was.iter().zip(is);
+            elements.try_for_each(|(was, is)| convert(was, is, from, to))
         }
         (Type::Reference(_), Type::Reference(_)) | (Type::Keyed(_), Type::Keyed(_)) => {
             from.copy_reference(to)
@@ -180,7 +201,7 @@ fn plain(was: &str, is: &str, from: &mut Decoder<'_>, to: &mut Writer) -> Result
     Ok(())
 }
 
-/// The parts of an edit of a collection that follow its tag.
+/// The parts of an edit of a collection or a tuple that follow its tag.
 #[derive(Clone, Copy)]
 enum Part {
     /// An `i64`.
@@ -193,6 +214,8 @@ enum Part {
     Run,
     /// An edit of a value of the first or second type argument.
     Edit(usize),
+    /// The index of an element of a tuple, and an edit of that element.
+    Element,
 }
 
 fn parts(collection: Kind, tag: u8) -> Result<&'static [Part], Damaged> {
@@ -226,6 +249,11 @@ pub(crate) fn skip_value(ty: &Type, is_edit: bool, from: &mut Decoder<'_>) -> Re
             }
             Ok(())
         }
+        Type::Optional(content) => match from.reader().bool()? {
+            true => skip_value(content, false, from),
+            false => Ok(()),
+        },
+        Type::Tuple(of) => of.iter().try_for_each(|of| skip_value(of, false, from)),
         _ => convert(ty, ty, from, &mut Writer::new()),
     }
 }
@@ -249,14 +277,10 @@ fn copy_edit(
     from: &mut Decoder<'_>,
     to: &mut Writer,
 ) -> Result<(), Damaged> {
-    let (Type::Collection(kind, of), Type::Collection(_, others)) = (was, is) else {
-        let is_text = matches!(was, Type::Plain(name) if name == "string" || name == "::bytes");
-        let tag = from.reader().u8()?;
-        to.u8(tag);
-        return match tag == SET || (tag == APPEND && is_text) {
-            true => copy(was, is, from, to),
-            false => Err(edit::unknown()),
-        };
+    let (kind, of, others) = match (was, is) {
+        (Type::Collection(kind, of), Type::Collection(_, others)) => (Some(*kind), of, others),
+        (Type::Tuple(of), Type::Tuple(others)) => (None, of, others),
+        _ => return copy_single_edit((was, is), copy, from, to),
     };
     let argument = |place: usize| {
         of.get(place)
@@ -269,12 +293,22 @@ fn copy_edit(
         if tag == SET {
             return copy(was, is, from, to);
         }
-        for part in parts(*kind, tag)? {
+        let parts = match kind {
+            Some(kind) => parts(kind, tag)?,
+            None if tag == content::WITHIN => &[Part::Element],
+            None => return Err(edit::unknown()),
+        };
+        for part in parts {
             match *part {
                 Part::Index => to.i64(from.reader().i64()?),
                 Part::Number => to.varint(from.reader().varint()?),
                 Part::Value(place) => argument(place).and_then(|it| copy(it.0, it.1, from, to))?,
                 Part::Edit(place) => copy_edit(argument(place)?, copy, from, to)?,
+                Part::Element => {
+                    let index = from.reader().u8()?;
+                    to.u8(index);
+                    copy_edit(argument(index.into())?, copy, from, to)?;
+                }
                 Part::Run => {
                     let ((was, is), count) = (argument(0)?, read_count(of, from)?);
                     to.length(count);
@@ -286,6 +320,27 @@ fn copy_edit(
     })?;
     to.u8(END);
     Ok(())
+}
+
+/// Like [`copy_edit`], for a type whose edits are never a sequence.
+fn copy_single_edit(
+    (was, is): (&Type, &Type),
+    copy: Copier,
+    from: &mut Decoder<'_>,
+    to: &mut Writer,
+) -> Result<(), Damaged> {
+    let tag = from.reader().u8()?;
+    to.u8(tag);
+    match (tag, was, is) {
+        (SET, ..) => copy(was, is, from, to),
+        (APPEND, Type::Plain(name), _) if name == "string" || name == "::bytes" => {
+            copy(was, is, from, to)
+        }
+        (content::WITHIN, Type::Optional(was), Type::Optional(is)) => {
+            copy_edit((was, is), copy, from, to)
+        }
+        _ => Err(edit::unknown()),
+    }
 }
 
 #[cfg(test)]

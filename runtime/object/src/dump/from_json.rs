@@ -269,6 +269,18 @@ impl FromJson<'_, '_> {
                     self.scope.has_padded = true;
                 }
             }
+            Type::Optional(_) if matches!(json, Json::Null) => self.to.bytes.bool(false),
+            Type::Optional(content) => {
+                self.to.bytes.bool(true);
+                self.value(content, json)?;
+            }
+            Type::Tuple(of) => {
+                let items = json.items().ok().filter(|it| it.len() == of.len());
+                let form = || json.unexpected(&format!("an array of length {}", of.len()));
+                for (index, (ty, item)) in of.iter().zip(items.ok_or_else(form)?).enumerate() {
+                    (self.value(ty, item)).map_err(|why| within(&format!("[{index}]"), &why))?;
+                }
+            }
             Type::Nothing if matches!(json, Json::Null) => {}
             Type::Nothing => return Err(json.unexpected("null for a future or an extern object")),
         }

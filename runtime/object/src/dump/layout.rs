@@ -67,6 +67,10 @@ pub(super) fn has_text_keys(key: &Type, classes: &Classes) -> bool {
         Type::Plain(name) => !["float", "double", "host", "error", "::blob"].contains(&&**name),
         Type::Enumeration(_) => true,
         Type::Reference(name) => classes.number(name).is_none(),
-        Type::Keyed(_) | Type::Collection(..) | Type::Nothing => false,
+        Type::Keyed(_)
+        | Type::Collection(..)
+        | Type::Optional(_)
+        | Type::Tuple(_)
+        | Type::Nothing => false,
     }
 }

@@ -188,6 +188,18 @@ impl<'a, 'o> ToJson<'a, 'o> {
                 }
                 self.out.raw("]");
             }
+            Type::Optional(content) => match self.from.bool()? {
+                true => self.value(content)?,
+                false => self.out.raw("null"),
+            },
+            Type::Tuple(of) => {
+                self.out.raw("[");
+                for (index, element) in of.iter().enumerate() {
+                    self.out.comma(index);
+                    self.value(element)?;
+                }
+                self.out.raw("]");
+            }
             Type::Nothing => self.out.raw("null"),
         }
         self.out.flush_if_full()

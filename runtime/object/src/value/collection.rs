@@ -1,6 +1,6 @@
 //! The traits of collections and their keys.
 
-use super::map::{Entries, InInsertionOrder, Sorted};
+use super::order::{Ascending, Insertion, Order};
 use super::{List, Value};
 use crate::{Class, Encoder, Future, Outcome, Ref};
 use std::cmp::Ordering;
@@ -39,11 +39,11 @@ pub trait Parts: Value {
 /// A type that can be an element of a set or bag, or a key of a map.
 pub trait Key: Value {
     /// Whether keys of this type are iterated in insertion order, instead of ascending order.
-    const PLACED: bool = false;
+    const PLACED: bool = Self::Order::IS_INSERTION;
 
-    /// The representation of a map with such keys.
+    /// Selects the representation of a map with such keys.
     #[doc(hidden)]
-    type Entries<V: Value>: Entries<Self, V>;
+    type Order: Order;
 
     /// The total order used for lookups. Two keys compare as equal if they are equal by `==`, or if
     /// neither is equal to itself (NaN).
@@ -80,7 +80,7 @@ pub(crate) fn lexicographic<'a, T: 'a>(
 macro_rules! ordered_keys {
     ($($ty:ty),*) => {$(
         impl Key for $ty {
-            type Entries<V: Value> = Sorted<Self, V>;
+            type Order = Ascending;
 
             #[inline]
             fn order(&self, other: &Self) -> Ordering {
@@ -112,7 +112,7 @@ ordered_keys!(
 );
 
 impl<T: super::Enumeration> Key for T {
-    type Entries<V: Value> = Sorted<Self, V>;
+    type Order = Ascending;
 
     fn order(&self, other: &Self) -> Ordering {
         self.cmp(other)
@@ -123,7 +123,7 @@ impl<T: super::Enumeration> Key for T {
 macro_rules! floating_keys {
     ($($ty:ty),*) => {$(
         impl Key for $ty {
-            type Entries<V: Value> = Sorted<Self, V>;
+            type Order = Ascending;
 
             fn order(&self, other: &Self) -> Ordering {
                 let by_nan = || self.is_nan().cmp(&other.is_nan());
@@ -139,8 +139,7 @@ floating_keys!(f32, f64);
 macro_rules! placed_keys {
     ($($ty:ty),*) => {$(
         impl Key for $ty {
-            const PLACED: bool = true;
-            type Entries<V: Value> = InInsertionOrder<Self, V>;
+            type Order = Insertion;
 
             #[inline]
             fn order(&self, other: &Self) -> Ordering {
@@ -153,8 +152,7 @@ macro_rules! placed_keys {
 placed_keys!((), super::Error, super::Blob);
 
 impl<T: Class> Key for Ref<T> {
-    const PLACED: bool = true;
-    type Entries<V: Value> = InInsertionOrder<Self, V>;
+    type Order = Insertion;
 
     fn order(&self, other: &Self) -> Ordering {
         self.cmp(other)
@@ -162,8 +160,7 @@ impl<T: Class> Key for Ref<T> {
 }
 
 impl<T: Class> Key for crate::Keyed<T> {
-    const PLACED: bool = true;
-    type Entries<V: Value> = InInsertionOrder<Self, V>;
+    type Order = Insertion;
 
     fn order(&self, other: &Self) -> Ordering {
         self.cmp(other)
@@ -171,8 +168,7 @@ impl<T: Class> Key for crate::Keyed<T> {
 }
 
 impl<T: Value> Key for Future<T> {
-    const PLACED: bool = true;
-    type Entries<V: Value> = InInsertionOrder<Self, V>;
+    type Order = Insertion;
 
     fn order(&self, other: &Self) -> Ordering {
         self.identity().cmp(&other.identity())
@@ -180,8 +176,7 @@ impl<T: Value> Key for Future<T> {
 }
 
 impl<T: Key> Key for List<T> {
-    const PLACED: bool = true;
-    type Entries<V: Value> = InInsertionOrder<Self, V>;
+    type Order = Insertion;
 
     fn order(&self, other: &Self) -> Ordering {
         lexicographic(self.iter(), other.iter(), T::order)

@@ -46,6 +46,12 @@ pub(crate) mod keyed {
     pub const WITHIN: u8 = 4;
 }
 
+/// The edits of optionals and tuples.
+pub(crate) mod content {
+    /// An edit of the value of an optional. In a tuple, an index of one byte and an edit of that element.
+    pub const WITHIN: u8 = 1;
+}
+
 pub(crate) fn unknown() -> Damaged {
     Damaged::new("an edit that does not fit the type of its value")
 }
@@ -53,6 +59,15 @@ pub(crate) fn unknown() -> Damaged {
 pub(super) fn write_whole(value: &impl Value, out: &mut Encoder) {
     out.out().u8(SET);
     value.write(out);
+}
+
+/// Appends an edit that replaces the whole value if it differs from `old`, and returns whether it does.
+pub(super) fn write_if_changed<T: Value>(value: &T, old: &T, out: &mut Encoder) -> bool {
+    let differs = !value.is_identical(old);
+    if differs {
+        write_whole(value, out);
+    }
+    differs
 }
 
 /// Appends the sequence of edits that `write` produces, or all of `value` if that is clearly smaller

@@ -11,6 +11,7 @@ pub use sorted::Sorted;
 
 use super::collection::lexicographic;
 use super::edit::{self, SET, keyed as tag};
+use super::order::{Insertion, Order};
 use super::{Edit, Key, List, Parts, Value, listed};
 use crate::{Damaged, Decoder, Encoder, Outcome, Raised, Tracer, limits};
 use std::cmp::Ordering;
@@ -55,7 +56,7 @@ pub(super) fn is_findable<K: Key>(key: &K) -> bool {
 /// order in CMSL. Cloning is cheap.
 #[derive(Clone)]
 pub struct Map<K: Key, V: Value> {
-    pub(super) entries: K::Entries<V>,
+    pub(super) entries: <K::Order as Order>::Entries<K, V>,
     /// Rust inspects the last field to prove that a struct is `Sized`. For `entries`, that needs `V: Value`,
     /// which is circular if `V` refers to a class whose last attribute is this map.
     _last: (),
@@ -212,7 +213,7 @@ pub(super) fn write_key(tag: u8, key: &impl Key, out: &mut Encoder) {
 
 impl<K: Key, V: Value> Default for Map<K, V> {
     fn default() -> Map<K, V> {
-        let entries = K::Entries::default();
+        let entries = Default::default();
         Map { entries, _last: () }
     }
 }
@@ -241,8 +242,7 @@ impl<K: Key, V: Value> PartialEq for Map<K, V> {
 
 /// Compares the entries in lookup order, because equal maps may differ in insertion order.
 impl<K: Key, V: Key> Key for Map<K, V> {
-    const PLACED: bool = true;
-    type Entries<W: Value> = InInsertionOrder<Self, W>;
+    type Order = Insertion;
 
     fn order(&self, other: &Map<K, V>) -> Ordering {
         let sorted = |map: &Map<K, V>| {

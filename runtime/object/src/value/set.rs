@@ -2,7 +2,8 @@
 
 use super::collection::present;
 use super::edit::{self, SET, keyed as tag};
-use super::map::{Difference, Entries, InInsertionOrder, is_findable, write_key};
+use super::map::{Difference, Entries, is_findable, write_key};
+use super::order::Insertion;
 use super::{Described, Edit, Key, List, Map, Show, Text, Value, listed};
 use crate::{Damaged, Decoder, Encoder, Outcome, Tracer, limits};
 use std::cmp::Ordering;
@@ -295,8 +296,7 @@ impl<T: Key> PartialEq for Bag<T> {
 }
 
 impl<T: Key> Key for Set<T> {
-    const PLACED: bool = true;
-    type Entries<V: Value> = InInsertionOrder<Self, V>;
+    type Order = Insertion;
 
     fn order(&self, other: &Set<T>) -> Ordering {
         self.items.order(&other.items)
@@ -304,8 +304,7 @@ impl<T: Key> Key for Set<T> {
 }
 
 impl<T: Key> Key for Bag<T> {
-    const PLACED: bool = true;
-    type Entries<V: Value> = InInsertionOrder<Self, V>;
+    type Order = Insertion;
 
     fn order(&self, other: &Bag<T>) -> Ordering {
         self.counts.order(&other.counts)

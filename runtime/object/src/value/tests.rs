@@ -600,3 +600,44 @@ fn edit_at_the_size_limit_does_not_depend_on_sharing() {
         assert_eq!(one, other, "{limit}");
     }
 }
+
+#[test]
+fn edits_of_optionals_and_tuples_reproduce_every_change() {
+    type Row = (i32, Option<List<i64>>, (Text, Option<f64>));
+    let ty = "tuple<int, optional<list<long>>!, tuple<string, optional<double>!>!>!";
+    replicate(ty, 300, |row: &mut Row, random| match random.below(40) {
+        0 => row.1 = None,
+        1 => row.2 = Default::default(),
+        2..6 => row.0 += 1,
+        6..10 => row.2.1 = [None, Some(0.0), Some(-0.0), Some(f64::NAN)][index(4, random)],
+        10..15 => row.2.0.push(&Text::from("é")).unwrap(),
+        _ => row.1.get_or_insert_default().append(random.below(9) as i64),
+    });
+}
+
+#[test]
+fn edit_of_a_tuple_has_only_the_changed_part() {
+    let mut value = (7, Some(List::from_iter(0..1000_i64)));
+    let edit = edit_of(&mut value, |it| it.1.as_mut().unwrap().append(5));
+    assert!(edit.len() < 24, "{edit:?}");
+    assert_eq!(edit_of(&mut value, |it| it.0 = 7), []);
+}
+
+#[test]
+fn edits_of_optionals_and_tuples_are_widened() {
+    let [was, is] = ["short", "long"]
+        .map(|it| Type::parse(&format!("tuple<optional<{it}>!, optional<list<{it}>>!>!")).unwrap());
+    let mut narrow: (Option<i16>, Option<List<i16>>) = Default::default();
+    let mut wide: (Option<i64>, Option<List<i64>>) = Default::default();
+    let first = edit_of(&mut narrow, |it| it.1 = Some(List::from_iter(0..100)));
+    let second = edit_of(&mut narrow, |it| {
+        it.0 = Some(-2);
+        it.1.as_mut().unwrap().append(100);
+    });
+    for edit in [first, second] {
+        let mut converted = Writer::new();
+        decoding(&edit, |from| convert_edit(&was, &is, from, &mut converted));
+        decoding(converted.as_slice(), |from| wide.perform_logged(from));
+    }
+    assert!(wide == (Some(-2), Some(List::from_iter(0..=100))));
+}

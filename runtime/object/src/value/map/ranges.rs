@@ -3,6 +3,7 @@
 
 use super::{Entries, Map, Sorted};
 use crate::value::collection::present;
+use crate::value::order::Ascending;
 use crate::value::{Each, Key, Text, Value};
 use crate::{Outcome, limits};
 use std::ops::Range;
@@ -32,7 +33,7 @@ pub struct RangeView<K: Key, V: Value> {
     positions: Range<usize>,
 }
 
-impl<K: Key<Entries<V> = Sorted<K, V>>, V: Value> Map<K, V> {
+impl<K: Key<Order = Ascending>, V: Value> Map<K, V> {
     /// Returns the entries with `from <= key < before`.
     #[must_use]
     pub fn range(&self, from: &K, before: &K) -> Self {
@@ -95,7 +96,7 @@ impl<V: Value> Map<Text, V> {
     }
 }
 
-impl<K: Key<Entries<V> = Sorted<K, V>>, V: Value> RangeView<K, V> {
+impl<K: Key<Order = Ascending>, V: Value> RangeView<K, V> {
     fn into_map(self) -> Map<K, V> {
         let entries = self.entries.slice(self.positions);
         // Only the creation of a value checks the limits.
@@ -114,7 +115,7 @@ impl<K: Key<Entries<V> = Sorted<K, V>>, V: Value> RangeView<K, V> {
     }
 }
 
-impl<K: Key<Entries<V> = Sorted<K, V>>, V: Value> Each for RangeView<K, V> {
+impl<K: Key<Order = Ascending>, V: Value> Each for RangeView<K, V> {
     type Item = K;
 
     fn elements_in_order(self) -> impl Iterator<Item = K> {
