@@ -25,8 +25,8 @@ pub use item::{
 pub use name::{FormerName, Name, Path};
 pub use server::{FailureModel, New, PROTOCOLS, Property, PropertyKind, Reads, Server};
 pub use stmt::{
-    Block, Bound, Catch, For, ForEvery, ForIn, IfArm, Stmt, StmtKind, Switch, SwitchLabel,
-    SwitchSection,
+    Bindings, Block, Bound, Catch, For, ForEvery, ForIn, ForUnpack, IfArm, Stmt, StmtKind, Switch,
+    SwitchLabel, SwitchSection,
 };
 pub use ty::{Type, TypeKind};
 

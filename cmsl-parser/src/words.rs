@@ -48,7 +48,9 @@ pub const TYPES: [&str; 11] = [
 ];
 
 /// Names of the generic types. They are ordinary identifiers unless `<` follows.
-pub const GENERIC_TYPES: [&str; 6] = ["bag", "future", "keyed", "list", "map", "set"];
+pub const GENERIC_TYPES: [&str; 8] = [
+    "bag", "future", "keyed", "list", "map", "optional", "set", "tuple",
+];
 
 /// The [`KEYWORDS`] that can start an item, a declaration at the top level of a file or module.
 pub(crate) const ITEMS: [&str; 9] = [

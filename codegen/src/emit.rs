@@ -32,6 +32,7 @@ mod client;
 mod code;
 mod collector;
 mod communication;
+mod composite;
 mod contract;
 mod description;
 mod embed;
@@ -82,7 +83,7 @@ use name::Names;
 use store::Tables;
 
 pub use embed::embed;
-pub(crate) use external::collection;
+pub(crate) use external::{collection, composite};
 pub use gateway::openapi;
 pub use layout::IsTaken;
 pub use print::{Emitted, InvalidRust, MapEntry, SourceMap};

@@ -336,9 +336,7 @@ fn check_types(
 }
 
 fn has_json_form(program: &Program, ty: Type) -> bool {
-    let mut inner = [program.types.key(ty), program.types.element(ty)]
-        .into_iter()
-        .flatten();
+    let mut inner = program.types.parts(ty).into_iter();
     match ty {
         Type::Future(_) => false,
         Type::Class(id) => program.class(id).kind != ClassKind::External,

@@ -49,5 +49,5 @@ pub use stmt::{AssignOp, Block, Catch, Label, Mutation, Stmt, StmtKind, SwitchCa
 pub use targets::StoredTarget;
 pub use types::{
     ClassId, ConstructorId, EnumId, FieldId, FunctionId, GlobalId, LocalId, MethodId, ModuleId,
-    Type, TypeId, Types,
+    TupleId, Type, TypeId, Types,
 };

@@ -18,6 +18,7 @@ mod cast;
 mod certainty;
 mod collection;
 mod constant;
+mod contents;
 mod convert;
 mod copies;
 mod create;
@@ -43,6 +44,8 @@ mod suspicious;
 mod switch;
 mod template;
 mod timer;
+mod tuple;
+mod unpack;
 mod visible;
 
 pub(crate) use certainty::record_creations;
@@ -52,7 +55,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use cmsl_parser::{Diagnostic, Span, ast};
 
 use crate::checker::{Checker, Facts, Scope};
-use crate::ir::{ClassId, Expr, ExprKind, Label, Literal, Local, LocalId, Type, typed};
+use crate::ir::{
+    ClassId, Expr, ExprKind, Label, Literal, Local, LocalId, Stmt, StmtKind, Type, typed,
+};
 use hiding::Hidden;
 use locality::Locality;
 use visible::Visible;
@@ -159,6 +164,33 @@ impl<'c, 'a> Lower<'c, 'a> {
         let id = self.add_local(name.as_str(), name.span, ty);
         self.visible.push(name.as_str(), id);
         id
+    }
+
+    /// Declares a variable that the source cannot name, and returns an expression that reads it.
+    fn temporary(
+        &mut self,
+        name: &str,
+        ty: Type,
+        init: Option<Expr>,
+        out: &mut Vec<Stmt>,
+        span: Span,
+    ) -> Expr {
+        let local = self.add_temporary(name, ty);
+        let kind = StmtKind::Declare {
+            local,
+            length: None,
+            init,
+        };
+        out.push(Stmt { kind, span });
+        typed(ExprKind::Local(local), ty, span)
+    }
+
+    fn add_temporary(&mut self, name: &str, ty: Type) -> LocalId {
+        let local = self.add_local(name, Span::default(), ty);
+        if let Some(declared) = self.locals.last_mut() {
+            declared.is_used = true;
+        }
+        local
     }
 
     fn add_local(&mut self, name: &str, span: Span, ty: Type) -> LocalId {

@@ -2,6 +2,7 @@
 //!
 //! This module fills the tables of the [`Checker`]. It does not inspect statements or expressions.
 
+mod composite;
 mod declare;
 mod former;
 mod hierarchy;

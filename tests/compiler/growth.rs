@@ -303,6 +303,8 @@ const REPEATED: &[(&str, &str)] = &[
     ("case_value", ""),
     ("operand", ""),
     ("arguments", "parameters"),
+    ("group", ""),
+    ("bindings", ""),
     ("assert_statement", "assertion arguments"),
     ("server", ""),
     ("block", "blocks"),

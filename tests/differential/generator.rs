@@ -10,6 +10,7 @@
 
 mod agenda;
 mod class;
+mod composite;
 mod expr;
 mod function;
 mod ledger;

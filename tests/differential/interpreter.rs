@@ -11,6 +11,7 @@ mod atomic;
 mod builtin;
 mod call;
 mod collection;
+mod composite;
 mod decimal;
 mod expr;
 mod heap;

@@ -115,6 +115,7 @@ fn of_stmt(stmt: &Stmt, found: &mut Vec<Span>) {
         StmtKind::While { body, .. } | StmtKind::DoWhile { body, .. } => of_stmt(body, found),
         StmtKind::For(item) => of_stmt(&item.body, found),
         StmtKind::ForIn(item) => of_stmt(&item.body, found),
+        StmtKind::ForUnpack(item) => of_stmt(&item.body, found),
         StmtKind::ForEvery(item) => of_stmt(&item.body, found),
         StmtKind::Switch(switch) => {
             for section in &switch.sections {

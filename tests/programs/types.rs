@@ -51,7 +51,7 @@ const TYPES: [&str; 28] = [
 ];
 
 /// Each declares `$` with a type that is built from `T`.
-const CONSTRUCTORS: [&str; 10] = [
+const CONSTRUCTORS: [&str; 14] = [
     "T $",
     "T $[2]",
     "list<T> $",
@@ -62,6 +62,10 @@ const CONSTRUCTORS: [&str; 10] = [
     "future<T> $",
     "list<map<T, list<T>>> $",
     "map<long, set<T>> $",
+    "optional<T> $",
+    "tuple<T, string> $",
+    "set<tuple<optional<long>, T>> $",
+    "map<int, optional<tuple<list<T>, T>>> $",
 ];
 
 /// `<x>` declares `x`, and `@` is a number that makes names unique.

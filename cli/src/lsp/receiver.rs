@@ -106,6 +106,10 @@ impl<'p> Scope<'p> {
                     Type::Keyed(class) => Type::Class(class),
                     Type::String => Type::Char,
                     Type::Bytes => Type::Octet,
+                    Type::Tuple(id) => {
+                        let index: usize = tokens.get(open + 1)?.text.parse().ok()?;
+                        *self.program.types.tuple(id).get(index)?
+                    }
                     other => self.program.types.element(other)?,
                 })
             }
@@ -171,6 +175,9 @@ impl<'p> Scope<'p> {
                     .map(|field| field.ty)
             }),
             Type::Future(result) if name == "result" => Some(program.types.at(result)),
+            Type::Optional(content) if matches!(name, "value" | "value_or") => {
+                Some(program.types.at(content))
+            }
             Type::Map(_, value) if name == "get" => Some(program.types.at(value)),
             Type::Error if name == "message" => Some(Type::String),
             _ if matches!(name, "first" | "last") => program.types.element(object),

@@ -96,7 +96,7 @@ pub enum ExprKind {
     Invoke(Box<Expr>),
     /// `accept (futures, n) timeout (seconds)`
     Accept(Box<Accept>),
-    /// `[1, 2]`, `{1, 2}`, `{"a": 1}`
+    /// `[1, 2]`, `{1, 2}`, `{"a": 1}`, `(1, "a")`
     Collection(Collection),
     /// `x => x->price`, the argument of `sort_by`.
     Selector { name: Name, key: Box<Expr> },
@@ -106,7 +106,7 @@ pub enum ExprKind {
     Error,
 }
 
-/// A literal of a collection or array.
+/// A literal of a collection, an array or a tuple.
 #[derive(Debug, Clone)]
 pub enum Collection {
     /// `[1, 2]`
@@ -115,6 +115,8 @@ pub enum Collection {
     Set(Vec<Expr>),
     /// `{"a": 1}`
     Map(Vec<(Expr, Expr)>),
+    /// `(1, "a")`, with at least two elements.
+    Tuple(Vec<Expr>),
 }
 
 /// `after (delay) method (arguments)`, or the same with `every`.

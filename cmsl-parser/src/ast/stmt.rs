@@ -24,6 +24,8 @@ pub enum StmtKind {
     Block(Block),
     /// `int n = 3, index;`
     Variables(Variables),
+    /// `(int q, int r) = tuple;`
+    Unpack { bindings: Bindings, value: Expr },
     /// An expression evaluated for its side effects, such as a call, `++` or `accept`.
     Expr(Expr),
     /// `x = e;`, `x += e;`
@@ -50,6 +52,8 @@ pub enum StmtKind {
     For(Box<For>),
     /// `for (T x : collection) body`
     ForIn(Box<ForIn>),
+    /// `for ((A a, B b) : collection) body`
+    ForUnpack(Box<ForUnpack>),
     /// `for every i, low <= i < high, body`
     ForEvery(Box<ForEvery>),
     /// `switch (subject) { … }`
@@ -107,6 +111,22 @@ pub struct ForIn {
     pub value: Option<(Type, Name)>,
     pub collection: Expr,
     pub body: Stmt,
+}
+
+/// `for ((A a, B b) : collection) body`
+#[derive(Debug, Clone)]
+pub struct ForUnpack {
+    pub bindings: Bindings,
+    pub collection: Expr,
+    pub body: Stmt,
+}
+
+/// `(int q, int r)`: a new variable for each element of a tuple.
+#[derive(Debug, Clone)]
+pub struct Bindings {
+    /// At least two.
+    pub variables: Vec<(Type, Name)>,
+    pub span: Span,
 }
 
 /// `for every i, low <= i < high, body`

@@ -36,6 +36,10 @@ pub enum TypeKind {
     Future(Option<Box<Type>>),
     /// `keyed<C>`
     Keyed(Box<Type>),
+    /// `optional<T>`
+    Optional(Box<Type>),
+    /// `tuple<A, B, …>`, with at least two elements.
+    Tuple(Vec<Type>),
     /// A class, an enum, a typedef or a predefined name.
     Named(Path),
     /// An invalid type. The error has been reported.

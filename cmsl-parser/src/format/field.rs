@@ -87,9 +87,10 @@ fn word(member: &Member, names: &Names<'_>) -> Option<&'static str> {
 /// number of typedefs that may still be followed.
 fn refers(ty: &Type, names: &Names<'_>, typedefs: usize) -> Option<bool> {
     match &ty.kind {
-        TypeKind::Set(element) | TypeKind::Bag(element) | TypeKind::List(element) => {
-            refers(element, names, typedefs)
-        }
+        TypeKind::Set(element)
+        | TypeKind::Bag(element)
+        | TypeKind::List(element)
+        | TypeKind::Optional(element) => refers(element, names, typedefs),
         TypeKind::Map(_, value) => refers(value, names, typedefs),
         TypeKind::Named(path) => {
             let name = path.name.as_str();
@@ -108,7 +109,8 @@ fn refers(ty: &Type, names: &Names<'_>, typedefs: usize) -> Option<bool> {
                 _ => None,
             }
         }
-        TypeKind::Error | TypeKind::Void => None,
+        // A tuple can hold both objects and values, so either keyword suits it.
+        TypeKind::Tuple(_) | TypeKind::Error | TypeKind::Void => None,
         _ => Some(false),
     }
 }

@@ -21,6 +21,8 @@ pub(super) enum Mark {
     Generic,
     /// The `)` of a cast.
     CastEnd,
+    /// The `(` of an expression in parentheses, of a tuple, or of the variables that unpack one.
+    Group,
     /// `case` or `default`.
     Label,
     /// The `:` that ends a `case` or `default` label.
@@ -82,6 +84,9 @@ impl Marks {
                 Rule::collection => {
                     marks.insert(start, Mark::Literal);
                     marks.insert(end - 1, Mark::LiteralEnd);
+                }
+                Rule::group | Rule::bindings => {
+                    marks.insert(start, Mark::Group);
                 }
                 Rule::entry => {
                     marks.insert(start, Mark::KeyEnd);

@@ -75,7 +75,7 @@ fn wants_space(before: &Piece<'_>, next: &Piece<'_>) -> bool {
     if before.mark == Some(Mark::Generic) && before.text == "<" {
         return false;
     }
-    if next.is(&["("]) {
+    if next.is(&["("]) && next.mark != Some(Mark::Group) {
         let called = before.is_word() || before.closes_generic() || before.is(&["]"]);
         return called || !before.is(&[")"]) || before.mark == Some(Mark::CastEnd);
     }

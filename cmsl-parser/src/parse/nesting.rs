@@ -59,7 +59,9 @@ impl Nesting {
             "for" => "for",
             "every" => "every",
             "do" => "do",
-            "list" | "set" | "bag" | "map" | "future" | "keyed" | "find" => "list",
+            "list" | "set" | "bag" | "map" | "future" | "keyed" | "optional" | "tuple" | "find" => {
+                "list"
+            }
             _ => "x",
         }
     }

@@ -146,6 +146,23 @@ rules! {
     /// `new`. It is written once, in either the declaration or the definition.
     BAD_DEFAULT = "E0332" Error "invalid default value";
 
+    /// `optional<T>` adds the value `null` to a type that lacks it. References to objects, servers and
+    /// blobs can already be `null`, and so can another optional, so use such a type as it is. An
+    /// optional cannot contain futures or `extern` objects either.
+    BAD_OPTIONAL = "E0333" Error "this type cannot be optional";
+
+    /// A tuple has 2 to 8 elements, and consists of at most 256 types if nested ones are counted. It
+    /// cannot contain arrays, futures or `extern` objects. A record has none of these limits.
+    BAD_TUPLE = "E0334" Error "invalid tuple";
+
+    /// The elements of a tuple can have different types, so the index in `t[0]` must be a constant,
+    /// from 0 to one less than the number of elements. Use a list if the index is computed.
+    BAD_TUPLE_INDEX = "E0335" Error "invalid index of a tuple";
+
+    /// `(int q, int r) = value;` and `(q, r) = value;` need a tuple with one element for each
+    /// variable. So does each element of the collection in `for ((int q, int r) : collection)`.
+    BAD_UNPACKING = "E0336" Error "the variables do not match the tuple";
+
     /// The statement can never run, because the code before it always returns, throws, breaks or
     /// loops forever.
     UNREACHABLE = "W0301" Warning "unreachable code";

@@ -42,7 +42,10 @@ fn obstacle(
         Type::Future(_) if lacks("Future<") => Some("pass its result"),
         Type::Keyed(_) => Some("pass the name of the server"),
         Type::Set(key) | Type::Map(key, _)
-            if matches!(program.types.at(key), Type::Class(_)) && lacks("Ord for") =>
+            if program
+                .types
+                .any(program.types.at(key), &|it| matches!(it, Type::Class(_)))
+                && lacks("Ord for") =>
         {
             Some(
                 "Rust gets copies of objects, which cannot be keys: use a list, or a key such as a number",
@@ -51,6 +54,8 @@ fn obstacle(
         Type::Class(id) if is_parameter && program.class(id).kind == ClassKind::External => {
             Some("an `extern` object cannot be an argument: make this a method of its class")
         }
+        Type::Optional(_) | Type::Tuple(_) => (program.types.parts(ty).into_iter())
+            .find_map(|part| obstacle(program, part, is_parameter, files)),
         _ => obstacle(program, program.types.element(ty)?, is_parameter, files),
     }
 }

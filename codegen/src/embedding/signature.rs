@@ -6,7 +6,7 @@ use quote::{ToTokens as _, format_ident, quote};
 use syn::{FnArg, GenericArgument, PathArguments, ReturnType};
 
 use super::provided::Function;
-use crate::emit::{collection, external_names};
+use crate::emit::{collection, composite, external_names};
 use crate::ir::{Body, ClassKind, Program, Type};
 
 /// The Rust signature that a declaration requires.
@@ -120,8 +120,13 @@ impl Signature {
         } else {
             self.result.clone()
         };
-        let (wanted, there) = differ(&wanted, gives)?;
-        Some(format!("`{name}` returns `{there}`, not `{wanted}`"))
+        // An optional result may be returned with or without its `Option`.
+        let content: syn::Type = syn::parse2(wanted.clone()).ok()?;
+        let (_, there) = differ(&inside(&content, &["Option"]).to_token_stream(), gives)?;
+        Some(format!(
+            "`{name}` returns `{there}`, not `{}`",
+            text(&wanted)
+        ))
     }
 }
 
@@ -167,7 +172,10 @@ fn differ(wanted: &TokenStream, there: &syn::Type) -> Option<(String, String)> {
 /// type could be an alias.
 fn known(ty: &syn::Type) -> Option<String> {
     match ty {
-        syn::Type::Tuple(tuple) if tuple.elems.is_empty() => Some("()".to_owned()),
+        syn::Type::Tuple(tuple) => {
+            let elements: Vec<String> = tuple.elems.iter().map(known).collect::<Option<_>>()?;
+            Some(format!("({})", elements.join(", ")))
+        }
         syn::Type::Slice(slice) => Some(format!("[{}]", known(&slice.elem)?)),
         syn::Type::Reference(reference) => {
             // `&String` is equivalent to `&str`, and `&Vec<T>` to `&[T]`.
@@ -194,8 +202,8 @@ fn known(ty: &syn::Type) -> Option<String> {
                 (PathArguments::None, _) if segments.iter().rev().nth(1)?.ident == "data" => {
                     Some(format!("data::{name}"))
                 }
-                (PathArguments::AngleBracketed(_), "Vec") => {
-                    Some(format!("Vec<{}>", known(argument(last)?)?))
+                (PathArguments::AngleBracketed(_), "Vec" | "Option") => {
+                    Some(format!("{name}<{}>", known(argument(last)?)?))
                 }
                 _ => None,
             }
@@ -284,6 +292,7 @@ impl Types<'_> {
                 let name = ident(&external_names::class(&self.program.enumeration(id).name));
                 quote!(crate::#module #name)
             }
+            Type::Optional(_) | Type::Tuple(_) => composite(self.program, ty, |it| self.value(it)),
             // A standalone program passes the number of an enum value.
             _ => collection(ty, |id| self.value(self.program.types.at(id))).unwrap_or(quote!(i32)),
         }
@@ -309,6 +318,9 @@ pub(super) fn text(tokens: &TokenStream) -> String {
         (" <", "<"),
         ("< ", "<"),
         (" >", ">"),
+        (":(", ": ("),
+        (",(", ", ("),
+        ("->(", "-> ("),
         ("{ }", "{ … }"),
     ];
     let apart = tokens.to_string();

@@ -137,12 +137,10 @@ impl Emitter<'_> {
         self.served_class(ty).is_some() || (self.is_plain(ty) && !self.holds_server(ty))
     }
 
-    /// Whether a type is a server class, or a possibly nested collection of servers.
+    /// Whether a type is a server class, or has one among its parts.
     pub(super) fn holds_server(&self, ty: Type) -> bool {
-        match self.program.types.element(ty) {
-            Some(inner) => self.holds_server(inner),
-            None => self.served_class(ty).is_some(),
-        }
+        let mut parts = self.copied_parts(ty).into_iter();
+        self.served_class(ty).is_some() || parts.any(|part| self.holds_server(part))
     }
 
     /// Returns the class if the type is a server class.

@@ -193,7 +193,7 @@ impl BodyEmitter<'_> {
 
 /// Whether the generated value has no type of its own, like `null`, so that rustc must infer its
 /// type from where it is used.
-fn needs_type(value: &Expr) -> bool {
+pub(super) fn needs_type(value: &Expr) -> bool {
     match &value.kind {
         ExprKind::Literal(Literal::Null) | ExprKind::Convert(Conversion::ArrayUpcast, _) => true,
         ExprKind::Conditional(_, then, otherwise) => needs_type(then) && needs_type(otherwise),

@@ -14,7 +14,7 @@ use super::in_place::{changes_local, changes_locals};
 use super::literal::{number, string};
 use super::ty::is_copy;
 use crate::ir::{
-    BinaryOp, Comparison, Conversion, Expr, ExprKind, FieldId, Literal, Type, UnaryOp,
+    BinaryOp, Comparison, Conversion, Expr, ExprKind, FieldId, Literal, Shape, Type, UnaryOp,
 };
 
 /// The way in which an element of a collection is read.
@@ -62,6 +62,7 @@ impl BodyEmitter<'_> {
                 let (cx, receiver) = (error.cx, error.receiver());
                 Code::atom(quote!(#receiver.message.clone()), cx)
             }
+            ExprKind::Element(tuple, index) => self.tuple_element(tuple, *index, expr.ty),
             ExprKind::Literal(literal) => self.literal(literal, expr.ty),
             ExprKind::Global(id) => self.global(*id),
             ExprKind::Index(of, index) => self.index(of, index, Access::Copy),
@@ -84,6 +85,7 @@ impl BodyEmitter<'_> {
                 self.call(expr)
             }
             ExprKind::Builtin(builtin, arguments) => self.builtin(*builtin, arguments),
+            ExprKind::Collection(Shape::Tuple, elements) => self.tuple(elements),
             ExprKind::Collection(_, elements) => self.collection(expr.ty, elements),
             ExprKind::Timer(timer) => self.timer(timer),
             ExprKind::Template(template, pieces, arguments) => {
@@ -232,6 +234,10 @@ impl BodyEmitter<'_> {
                     let class = self.emitter.class_path(id, self.here);
                     quote!(cmsl_runtime::object::Keyed::<#class>::default())
                 }
+                Type::Optional(id) => {
+                    let content = self.ty(self.program().types.at(id));
+                    quote!(None::<#content>)
+                }
                 _ => quote!(Ref::null()),
             },
             Literal::Ok => quote!(Error::ok()),
@@ -374,10 +380,11 @@ impl BodyEmitter<'_> {
                 _ => self.place(left),
             };
             let (cx, receiver) = (place.cx, place.receiver());
-            return if comparison == Comparison::Equal {
-                Code::atom(quote!(#receiver.is_null()), cx)
-            } else {
-                Code::new(quote!(!#receiver.is_null()), Level::Unary, cx)
+            return match (left.ty, comparison == Comparison::Equal) {
+                (Type::Optional(_), true) => Code::atom(quote!(#receiver.is_none()), cx),
+                (Type::Optional(_), false) => Code::atom(quote!(#receiver.is_some()), cx),
+                (_, true) => Code::atom(quote!(#receiver.is_null()), cx),
+                (_, false) => Code::new(quote!(!#receiver.is_null()), Level::Unary, cx),
             };
         }
         let b = self.place(right);
@@ -417,7 +424,9 @@ impl BodyEmitter<'_> {
                 self.place(inner)
             }
             Conversion::Downcast | Conversion::GroupToArray => self.borrowed_from_outside(inner),
-            Conversion::Widen | Conversion::Cast | Conversion::ListOfOne => self.owned(inner),
+            Conversion::Widen | Conversion::Cast | Conversion::ListOfOne | Conversion::Contents => {
+                self.owned(inner)
+            }
         };
         let cx = code.cx;
         match conversion {
@@ -460,6 +469,7 @@ impl BodyEmitter<'_> {
                 let receiver = code.receiver();
                 Code::atom(quote!(#receiver.upcast()), cx)
             }
+            Conversion::Contents => self.converted_contents(code, inner.ty, to),
             Conversion::ListOfOne => {
                 let value = code.value();
                 Code::atom(quote!(List::from_iter([#value])), cx)

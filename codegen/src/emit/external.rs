@@ -19,7 +19,7 @@ use super::print::Printer;
 use super::ty::is_copy;
 use crate::ir::{
     CallTarget, ClassId, ClassKind, ConstructorId, Expr, FieldId, FunctionId, MethodId, ModuleId,
-    Type, TypeId,
+    Program, Type, TypeId,
 };
 
 /// Returns an id that belongs to no module of the program, so that paths generated from it start at
@@ -171,6 +171,27 @@ pub(crate) fn collection(ty: Type, inner: impl Fn(TypeId) -> TokenStream) -> Opt
     })
 }
 
+/// Returns the Rust type of an optional or a tuple. `inner` generates the types of its parts. An element that
+/// refers to an object is boxed, and may be absent, like such an attribute.
+pub(crate) fn composite(
+    program: &Program,
+    ty: Type,
+    inner: impl Fn(Type) -> TokenStream,
+) -> TokenStream {
+    let parts = program
+        .types
+        .parts(ty)
+        .into_iter()
+        .map(|part| match (part, inner(part)) {
+            (Type::Class(_), data) => quote!(Option<Box<#data>>),
+            (_, data) => data,
+        });
+    match ty {
+        Type::Optional(_) => quote!(Option<#(#parts)*>),
+        _ => quote!((#(#parts),*)),
+    }
+}
+
 fn overload(name: &str, number: u32) -> Ident {
     escaped_ident(&super::external_names::overload(name, number))
 }
@@ -193,6 +214,9 @@ impl Emitter<'_> {
             Type::Class(id) => {
                 let (root, name) = (self.root(), self.names.plain(id));
                 quote!(#root data::#name)
+            }
+            Type::Optional(_) | Type::Tuple(_) => {
+                composite(self.program, ty, |it| self.data_type(it))
             }
             _ => collection(ty, inner).unwrap_or_else(|| self.ty(ty, elsewhere())),
         }
@@ -270,6 +294,15 @@ impl Emitter<'_> {
                     #items
                 })
             }
+            Type::Optional(_) | Type::Tuple(_) => self.map_parts(ty, value, |ty, name| {
+                let data = self.to_data(ty, name.clone(), depth.clone(), level + 1);
+                match ty {
+                    Type::Class(_) => {
+                        quote!(if #name.is_null() { None } else { Some(Box::new(#data)) })
+                    }
+                    _ => data,
+                }
+            }),
             Type::Class(id) => {
                 let (root, name) = (self.root(), self.names.plain(id));
                 quote!(#root data::#name::of(&#value, #depth, cx)?)
@@ -326,9 +359,53 @@ impl Emitter<'_> {
                     items
                 })
             }
+            Type::Optional(_) | Type::Tuple(_) => self.map_parts(ty, value, |ty, name| match ty {
+                Type::Class(_) => quote!(match #name {
+                    Some(data) => data.make(cx)?,
+                    None => Ref::null(),
+                }),
+                _ => self.of_data(ty, name),
+            }),
             Type::Class(id) if self.is_external(id) => quote!(Extern::new(#value)),
             Type::Class(_) => quote!(#value.make(cx)?),
             _ => value,
+        }
+    }
+
+    /// Generates an optional or a tuple whose parts are those of `value`, each converted from its name.
+    fn map_parts(
+        &self,
+        ty: Type,
+        value: TokenStream,
+        convert: impl Fn(Type, TokenStream) -> TokenStream,
+    ) -> TokenStream {
+        let parts = self.program.types.parts(ty);
+        let names = Vec::from_iter((1..=parts.len()).map(|it| ident(&format!("part_{it}"))));
+        let converted = parts
+            .into_iter()
+            .zip(&names)
+            .map(|(ty, name)| convert(ty, quote!(#name)));
+        let converted = Vec::from_iter(converted);
+        if names
+            .iter()
+            .zip(&converted)
+            .all(|(name, it)| *name == it.to_string())
+        {
+            return value;
+        }
+        // The value may borrow the context, which a `let` releases before the parts are converted.
+        match ty {
+            Type::Optional(_) => quote!({
+                let part_1 = #value;
+                match part_1 {
+                    Some(part_1) => Some(#(#converted)*),
+                    None => None,
+                }
+            }),
+            _ => quote!({
+                let (#(#names),*) = #value;
+                (#(#converted),*)
+            }),
         }
     }
 
@@ -387,10 +464,18 @@ impl Emitter<'_> {
         printer
     }
 
+    /// Returns the parts of a type, other than the key of a map.
+    pub(super) fn copied_parts(&self, ty: Type) -> Vec<Type> {
+        let types = &self.program.types;
+        types
+            .element(ty)
+            .map_or_else(|| types.parts(ty), |it| vec![it])
+    }
+
     pub(super) fn want(&self, ty: Type, wanted: &mut BTreeSet<ClassId>) {
-        let mut next = Some(ty);
-        while let Some(ty) = next {
-            next = self.program.types.element(ty);
+        let mut next = vec![ty];
+        while let Some(ty) = next.pop() {
+            next.extend(self.copied_parts(ty));
             let Type::Class(id) = ty else { continue };
             if self.is_external(id) || !wanted.insert(id) {
                 continue;
@@ -438,6 +523,9 @@ impl Emitter<'_> {
                 )
             }
             Type::List(id) => self.is_plain(self.program.types.at(id)),
+            Type::Optional(_) | Type::Tuple(_) => {
+                (self.program.types.parts(ty).into_iter()).all(|it| self.is_plain(it))
+            }
             Type::Set(key) | Type::Bag(key) => self.is_plain_key(key),
             Type::Map(key, value) => {
                 self.is_plain_key(key) && self.is_plain(self.program.types.at(value))
@@ -457,9 +545,9 @@ impl Emitter<'_> {
     /// cannot, because they are compared by identity.
     pub(super) fn is_plain_key(&self, key: TypeId) -> bool {
         let key = self.program.types.at(key);
-        self.is_plain(key)
-            && !matches!(
-                key,
+        let is_unordered = |ty| {
+            matches!(
+                ty,
                 Type::Class(_)
                     | Type::List(_)
                     | Type::Set(_)
@@ -468,6 +556,8 @@ impl Emitter<'_> {
                     | Type::Float
                     | Type::Double
             )
+        };
+        self.is_plain(key) && !self.program.types.any(key, &is_unordered)
     }
 
     pub(super) fn plain_struct(&self, id: ClassId) -> TokenStream {

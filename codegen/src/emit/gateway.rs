@@ -30,10 +30,13 @@ fn parameters(program: &Program, target: CallTarget) -> Vec<Parameter<'_>> {
         .body_of(target)
         .parameters
         .saturating_sub(defaults.len());
-    let default =
-        |place: usize| json::constant(program, defaults.get(place.checked_sub(required)?)?);
+    let default = |place: usize, ty| match (place.checked_sub(required), ty) {
+        (Some(place), _) => json::constant(program, defaults.get(place)?),
+        (None, Type::Optional(_)) => Some(Json::word("null")),
+        (None, _) => None,
+    };
     let parameters = program.parameters_of(target).enumerate();
-    Vec::from_iter(parameters.map(|(place, (name, ty))| (name, ty, default(place))))
+    Vec::from_iter(parameters.map(|(place, (name, ty))| (name, ty, default(place, ty))))
 }
 
 /// An exposed method, with the facts that the description and the OpenAPI document share.
@@ -63,7 +66,7 @@ fn operations<'a>(program: &'a Program, gateway: &Gateway) -> Vec<Operation<'a>>
                 && program.method(exposed.method).reads_only()
                 && program
                     .parameters(own)
-                    .all(|it| json::is_scalar(program, it.1)),
+                    .all(|it| json::in_query(program, it.1).is_some()),
         }
     };
     gateway.methods.iter().map(operation).collect()

@@ -238,6 +238,7 @@ impl Emitter<'_> {
             Type::Map(..) => quote!(Map::new()),
             Type::Class(id) if self.is_external(id) => quote!(Extern::null()),
             Type::Class(_) => quote!(Ref::null()),
+            Type::Optional(_) => quote!(None),
             Type::Error => quote!(Error::ok()),
             _ if ty.is_integer() => quote!(0),
             _ if is_copy(ty) => quote!(Default::default()),

@@ -151,11 +151,12 @@ impl BodyEmitter<'_> {
         if !program.holds_references(collection.ty)
             || program.allocation_in([label.0]) == Allocation::None
         {
-            return self.for_items(label, variable, items, body);
+            return self.for_items(label, variable, collection.ty, items, body);
         }
         // Only the iterator may hold the elements, so they must be older than the loop's collector.
-        let (collector, code) =
-            self.with_collector(|this| this.for_items(label, variable, quote!(items_1), body));
+        let (collector, code) = self.with_collector(|this| {
+            this.for_items(label, variable, collection.ty, quote!(items_1), body)
+        });
         quote!({ let items_1 = #items; #collector #code })
     }
 
@@ -178,11 +179,17 @@ impl BodyEmitter<'_> {
         &mut self,
         label: Loop<'_>,
         variables: &[(LocalId, Option<Conversion>)],
+        collection_ty: Type,
         collection: TokenStream,
         body: &Block,
     ) -> TokenStream {
+        let visited = match collection_ty {
+            Type::String => vec![Type::Char],
+            Type::Bytes => vec![Type::Octet],
+            ty => self.program().types.parts(ty),
+        };
         let (mut patterns, mut conversions) = (Vec::new(), TokenStream::new());
-        for &(local, conversion) in variables {
+        for (place, &(local, conversion)) in variables.iter().enumerate() {
             let (pattern, name) = (self.pattern(local), &self.locals[local.index()]);
             let ty = self.body.locals[local.index()].ty;
             let converted = match conversion {
@@ -193,6 +200,9 @@ impl BodyEmitter<'_> {
                 Some(Conversion::Upcast) => {
                     let base = self.class_of(ty);
                     quote!(#name.upcast::<#base>())
+                }
+                Some(Conversion::Contents) => {
+                    self.converted_part(quote!(#name), visited[place], ty)
                 }
                 Some(_) => {
                     let target = self.ty(ty);

@@ -178,7 +178,7 @@ fn values(stmt: &Stmt) -> &[Expr] {
     }
 }
 
-/// Visits the strings and collections that an expression is, or passes on.
+/// Visits the strings, collections, optionals and tuples that an expression is, or passes on.
 fn taken(expr: &Expr, each: &mut dyn FnMut(Mention)) {
     match &expr.kind {
         ExprKind::Local(local) if has_shared_parts(expr.ty) => each((*local, expr.span)),
@@ -200,5 +200,7 @@ fn has_shared_parts(ty: Type) -> bool {
             | Type::Set(_)
             | Type::Bag(_)
             | Type::Map(..)
+            | Type::Optional(_)
+            | Type::Tuple(_)
     )
 }

@@ -141,6 +141,7 @@ fn collect<'a>(expr: &'a Expr, found: &mut Vec<&'a Expr>) {
         | ExprKind::Field(..)
         | ExprKind::ErrorCode(_)
         | ExprKind::ErrorMessage(_)
+        | ExprKind::Element(..)
         | ExprKind::Conditional(..)
         | ExprKind::Step(..)
         | ExprKind::Template(..)

@@ -111,7 +111,7 @@ impl BodyEmitter<'_> {
     ) -> Option<TokenStream> {
         let indices = place.steps.iter().map(|step| match &step.kind {
             StepKind::Index(index) | StepKind::Key(index) => Some(index),
-            StepKind::ErrorCode | StepKind::ErrorMessage => None,
+            StepKind::ErrorCode | StepKind::ErrorMessage | StepKind::Element(_) => None,
         });
         let indices: Vec<&Expr> = indices.collect::<Option<_>>()?;
         let (operands, is_local) = (
@@ -317,6 +317,7 @@ fn uses_context(expr: &Expr) -> bool {
         | ExprKind::This
         | ExprKind::ErrorCode(_)
         | ExprKind::ErrorMessage(_)
+        | ExprKind::Element(..)
         | ExprKind::Index(..)
         | ExprKind::MapGet(..)
         | ExprKind::Unary(..)

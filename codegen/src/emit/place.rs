@@ -12,6 +12,7 @@ use quote::quote;
 
 use super::body::BodyEmitter;
 use super::code::{Code, Cx, Level};
+use super::composite::element;
 use super::expr::lossless;
 use super::in_place::{changes_local, changes_locals};
 use super::parts::Operation;
@@ -27,8 +28,8 @@ pub(super) struct Prepared {
     pub before: TokenStream,
     /// The reference to the object that holds the attribute, as in `object.set(…)`.
     pub object: TokenStream,
-    /// The index or key of each step. The tokens are empty for a step that selects the `code` or
-    /// `message` of an `error` value.
+    /// The index or key of each step. The tokens are empty for a step that selects a part of an `error`
+    /// or of a tuple.
     pub steps: Vec<TokenStream>,
 }
 
@@ -79,6 +80,12 @@ impl Indexes {
 
 /// Whether the operands must be evaluated before the place is borrowed or copied, because they may change it.
 fn must_precede(operation: Operation<'_>, place: &Place) -> bool {
+    // The other elements of a tuple are put back too, and must keep the changes that an operand makes.
+    let is_in_tuple = (place.steps.iter()).any(|step| matches!(step.kind, StepKind::Element(_)));
+    let may_change = |it: &Expr| it.callee().is_some() || matches!(it.kind, ExprKind::Step(..));
+    if is_in_tuple && operation.operands().iter().any(|it| it.any(&may_change)) {
+        return true;
+    }
     let pops = |it: &Expr| matches!(it.kind, ExprKind::Step(StepOp::Pop | StepOp::PopFirst, _));
     let is_direct = place.steps.len() == usize::from(!matches!(operation, Operation::Mutate(..)));
     operation.operands().iter().any(|operand| match place.root {
@@ -90,7 +97,7 @@ fn must_precede(operation: Operation<'_>, place: &Place) -> bool {
 fn indexes(place: &Place) -> impl Iterator<Item = &Expr> {
     place.steps.iter().filter_map(|step| match &step.kind {
         StepKind::Index(index) | StepKind::Key(index) => Some(index),
-        StepKind::ErrorCode | StepKind::ErrorMessage => None,
+        StepKind::ErrorCode | StepKind::ErrorMessage | StepKind::Element(_) => None,
     })
 }
 
@@ -316,7 +323,9 @@ impl BodyEmitter<'_> {
                         quote!(#name.clone())
                     }
                 }
-                StepKind::ErrorCode | StepKind::ErrorMessage => TokenStream::new(),
+                StepKind::ErrorCode | StepKind::ErrorMessage | StepKind::Element(_) => {
+                    TokenStream::new()
+                }
             })
             .collect();
         Prepared {
@@ -366,11 +375,12 @@ impl BodyEmitter<'_> {
                 StepKind::Key(_) => quote!(#tokens.get(&#key)?),
                 StepKind::ErrorCode => quote!(#tokens.code),
                 StepKind::ErrorMessage => quote!(#tokens.message),
+                StepKind::Element(index) => element(&tokens, index),
             };
             ty = step.ty;
         }
-        // `at` and `get` return copies. Reading a variable, an attribute or the message of an
-        // `error` only borrows the value, so it must be cloned.
+        // `at` and `get` return copies. Reading a variable, an attribute, or a part of an
+        // `error` or a tuple only borrows the value, so it must be cloned.
         let is_place = match place
             .steps
             .iter()
@@ -379,7 +389,7 @@ impl BodyEmitter<'_> {
             .map(|step| &step.kind)
         {
             Some(StepKind::Index(_) | StepKind::Key(_)) => false,
-            Some(StepKind::ErrorCode | StepKind::ErrorMessage) => true,
+            Some(StepKind::ErrorCode | StepKind::ErrorMessage | StepKind::Element(_)) => true,
             None => true,
         };
         if is_place && !is_copy(ty) {
@@ -543,6 +553,10 @@ fn taken(kind: &StepKind, holder: &Ident, key: &TokenStream) -> TokenStream {
         StepKind::Key(_) => quote!(#holder.get(&#key)?),
         StepKind::ErrorCode => quote!(#holder.code),
         StepKind::ErrorMessage => quote!(#holder.message.clone()),
+        StepKind::Element(index) => {
+            let element = element(holder, *index);
+            quote!(#element.clone())
+        }
     }
 }
 
@@ -553,6 +567,10 @@ fn put_back(kind: &StepKind, holder: &Ident, key: &TokenStream, part: TokenStrea
         StepKind::Key(_) => quote!(#holder.set(#key, #part);),
         StepKind::ErrorCode => quote!(#holder.code = #part;),
         StepKind::ErrorMessage => quote!(#holder.message = #part;),
+        StepKind::Element(index) => {
+            let element = element(holder, *index);
+            quote!(#element = #part;)
+        }
     }
 }
 
@@ -567,7 +585,7 @@ pub(super) fn scoped(before: TokenStream, statements: TokenStream) -> TokenStrea
 
 /// Whether this step selects an element of a collection, which `edit` can change without recording
 /// the whole collection.
-fn is_logged(step: &PlaceStep) -> bool {
+pub(super) fn is_logged(step: &PlaceStep) -> bool {
     matches!(step.kind, StepKind::Index(_) | StepKind::Key(_))
 }
 

@@ -145,6 +145,19 @@ impl Emitter<'_> {
                 let item = inner(id);
                 quote!(Array<#item>)
             }
+            Type::Optional(id) => {
+                let content = inner(id);
+                quote!(Option<#content>)
+            }
+            Type::Tuple(id) => {
+                let elements = self
+                    .program
+                    .types
+                    .tuple(id)
+                    .iter()
+                    .map(|it| self.ty(*it, here));
+                quote!((#(#elements),*))
+            }
             Type::Future(id) => {
                 let item = inner(id);
                 quote!(Future<#item>)
@@ -153,7 +166,7 @@ impl Emitter<'_> {
     }
 }
 
-/// Whether the Rust type is `Copy`.
+/// Whether the Rust type is `Copy`. Optionals and tuples are always cloned, whatever they contain.
 pub(super) fn is_copy(ty: Type) -> bool {
     ty.is_number()
         || matches!(

@@ -53,9 +53,7 @@ impl Program {
         match ty {
             Type::Class(id) => self.class(id).kind != ClassKind::External,
             Type::Future(_) => false,
-            _ => (self.types.key(ty).into_iter())
-                .chain(self.types.element(ty))
-                .any(|inner| self.holds_references(inner)),
+            _ => (self.types.parts(ty).into_iter()).any(|inner| self.holds_references(inner)),
         }
     }
 

@@ -43,7 +43,7 @@ pub enum Literal {
     String(Arc<str>),
     /// A variant, identified by its position in the enumeration.
     Enum(EnumId, u32),
-    /// `null`. The expression has a class type.
+    /// `null`. The expression has a [nullable](Type::is_nullable) type.
     Null,
     /// `ok`, the `error` value that denotes success.
     Ok,
@@ -126,6 +126,9 @@ pub enum Conversion {
     ArrayUpcast,
     /// Wraps a value in a one-element list. Used for `hosts (h)`.
     ListOfOne,
+    /// Makes a value optional, or converts the contents of an optional or a tuple. Each part is kept,
+    /// widened, upcast or made optional.
+    Contents,
 }
 
 /// One step of an [`ExprKind::Chain`]. Its left operand is the result of the preceding steps.
@@ -190,12 +193,13 @@ pub struct Layout {
     pub precision: Option<u16>,
 }
 
-/// The form in which a collection literal is written.
+/// The form in which the literal of a collection or a tuple is written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Shape {
     List,
     Set,
     Map,
+    Tuple,
 }
 
 /// An `after` or `every` expression.
@@ -389,6 +393,8 @@ pub enum StepKind {
     ErrorCode,
     /// `message` of an `error`.
     ErrorMessage,
+    /// The element of a tuple with this index.
+    Element(usize),
 }
 
 /// An operation that changes a place and has a value.
@@ -423,6 +429,8 @@ pub enum ExprKind {
     ErrorCode(Box<Expr>),
     /// The `message` of an `error`.
     ErrorMessage(Box<Expr>),
+    /// The element of a tuple with this index.
+    Element(Box<Expr>, usize),
     /// `x[i]`, where `i` is a `long`. Depending on the type of `x`, it selects an element of a list
     /// or array, a char of a string, or an object of a group.
     Index(Box<Expr>, Box<Expr>),

@@ -151,9 +151,7 @@ impl Program {
         match ty {
             Type::Class(id) => self.class(id).kind == ClassKind::Server,
             Type::Future(_) => false,
-            _ => (self.types.key(ty).into_iter())
-                .chain(self.types.element(ty))
-                .all(|inner| self.is_timer_argument(inner)),
+            _ => (self.types.parts(ty).into_iter()).all(|inner| self.is_timer_argument(inner)),
         }
     }
 
@@ -239,6 +237,11 @@ impl Program {
             Type::Array(id) => format!("{}[]", inner(id)),
             Type::Future(id) if self.types.at(id) == Type::Null => "future".to_owned(),
             Type::Future(id) => format!("future<{}>", inner(id)),
+            Type::Optional(id) => format!("optional<{}>", inner(id)),
+            Type::Tuple(id) => {
+                let elements = self.types.tuple(id).iter().map(|it| self.show(*it));
+                format!("tuple<{}>", Vec::from_iter(elements).join(", "))
+            }
             Type::Null => "null".to_owned(),
             Type::Poison => "?".to_owned(),
         }

@@ -7,7 +7,7 @@
 
 use std::collections::BTreeSet;
 
-use super::expr::{Expr, ExprKind, Literal};
+use super::expr::{Conversion, Expr, ExprKind, Literal, Shape};
 use super::items::{Class, ClassKind, Condition, Enumeration};
 use super::program::Program;
 use super::types::{ClassId, FieldId, MethodId, Type};
@@ -71,7 +71,11 @@ impl Program {
         let literal = match &value.kind {
             ExprKind::Literal(literal) => Some(literal),
             ExprKind::Global(id) => self.global(*id).value.as_ref(),
+            ExprKind::Collection(Shape::Tuple, elements) => {
+                return elements.iter().all(|it| self.is_zero(it));
+            }
             ExprKind::Collection(_, elements) => return elements.is_empty(),
+            ExprKind::Convert(Conversion::Contents, _) => None,
             ExprKind::Convert(_, value) => return self.is_zero(value),
             _ => None,
         };
@@ -139,6 +143,18 @@ impl Program {
             Type::List(id) => format!("list<{}>", inner(id)),
             Type::Map(key, value) => format!("map<{}, {}>", inner(key), inner(value)),
             Type::Array(id) => format!("{}[{}]", inner(id), length.unwrap_or(0)),
+            // With the `!`, release 0.3.0 rejects the stored type instead of misreading its values.
+            Type::Optional(_) | Type::Tuple(_) => {
+                let name = if matches!(ty, Type::Tuple(_)) {
+                    "tuple"
+                } else {
+                    "optional"
+                };
+                let parts = self.types.parts(ty).into_iter();
+                let parts = Vec::from_iter(parts.map(|it| self.type_text(it, None, has_values)));
+                let mark = if has_values { "!" } else { "" };
+                format!("{name}<{}>{mark}", parts.join(", "))
+            }
             // A class may have one of these names.
             Type::Bytes | Type::Blob | Type::Decimal | Type::Timer => {
                 format!("::{}", self.show(ty))
@@ -215,14 +231,8 @@ impl Program {
     pub(crate) fn classes_in(&self, ty: Type, to: &mut Vec<ClassId>) {
         match ty {
             Type::Class(id) | Type::Keyed(id) => to.extend(self.family(id)),
-            Type::Set(id) | Type::Bag(id) | Type::List(id) | Type::Array(id) => {
-                self.classes_in(self.types.at(id), to);
-            }
-            Type::Map(key, value) => {
-                self.classes_in(self.types.at(key), to);
-                self.classes_in(self.types.at(value), to);
-            }
-            _ => {}
+            Type::Future(_) => {}
+            _ => (self.types.parts(ty).into_iter()).for_each(|part| self.classes_in(part, to)),
         }
     }
 

@@ -50,6 +50,8 @@ ids! {
     ModuleId;
     /// An index into [`Types`].
     TypeId;
+    /// An index into the tuples of [`Types`].
+    TupleId;
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Default)]
@@ -114,6 +116,11 @@ pub enum Type {
     /// `future<T>`, where T is `void` if the method returns no value. Look up T with
     /// [`Types::element`], because it may be inferred after this type is created.
     Future(TypeId),
+    /// A value of the type, or `null`. The type has no `null` of its own. Like a tuple, it contains no future
+    /// and no `extern` object.
+    Optional(TypeId),
+    /// Look up the types of its elements with [`Types::tuple`].
+    Tuple(TupleId),
     /// The type of an erroneous expression during checking. Never occurs in a checked program.
     Poison,
     /// The type of `null` or of a collection literal until its context determines another. In `Types`, it also marks a
@@ -151,6 +158,15 @@ impl Type {
         )
     }
 
+    /// Whether `null` is a value of this type.
+    #[must_use]
+    pub fn is_nullable(self) -> bool {
+        matches!(
+            self,
+            Self::Class(_) | Self::Keyed(_) | Self::Blob | Self::Optional(_)
+        )
+    }
+
     /// Returns the minimum and maximum value of an integer type.
     #[must_use]
     pub fn integer_range(self) -> Option<(i128, i128)> {
@@ -175,6 +191,8 @@ pub struct Types {
     ids: BTreeMap<Type, TypeId>,
     /// The nesting depth of each entry in `types`.
     depths: Vec<usize>,
+    tuples: Vec<Vec<Type>>,
+    tuple_ids: BTreeMap<Vec<Type>, TupleId>,
 }
 
 impl Types {
@@ -188,6 +206,16 @@ impl Types {
         self.types.push(ty);
         self.ids.insert(ty, id);
         id
+    }
+
+    /// Returns the type of the tuples with these elements.
+    pub fn tuple_of(&mut self, elements: Vec<Type>) -> Type {
+        let next = TupleId::at(self.tuples.len());
+        let id = *self.tuple_ids.entry(elements.clone()).or_insert(next);
+        if id == next {
+            self.tuples.push(elements);
+        }
+        Type::Tuple(id)
     }
 
     /// Allocates a placeholder for a type that has yet to be inferred: the result type of a
@@ -204,8 +232,15 @@ impl Types {
         let inner = |id: TypeId| self.depths.get(id.index()).copied().unwrap_or_default();
         match ty {
             Type::Map(key, value) => inner(key).max(inner(value)) + 1,
-            Type::Set(id) | Type::Bag(id) | Type::List(id) | Type::Array(id) | Type::Future(id) => {
-                inner(id) + 1
+            Type::Set(id)
+            | Type::Bag(id)
+            | Type::List(id)
+            | Type::Array(id)
+            | Type::Future(id)
+            | Type::Optional(id) => inner(id) + 1,
+            Type::Tuple(id) => {
+                let depths = self.tuple(id).iter().map(|it| self.depth(*it));
+                depths.max().unwrap_or_default() + 1
             }
             _ => 1,
         }
@@ -256,6 +291,26 @@ impl Types {
             | Type::Future(id) => Some(self.at(id)),
             _ => None,
         }
+    }
+
+    #[must_use]
+    pub fn tuple(&self, id: TupleId) -> &[Type] {
+        self.tuples.get(id.index()).map_or(&[], Vec::as_slice)
+    }
+
+    /// Returns the type arguments of any generic type but `keyed`, or the element type of an array.
+    #[must_use]
+    pub fn parts(&self, ty: Type) -> Vec<Type> {
+        match ty {
+            Type::Optional(id) => vec![self.at(id)],
+            Type::Tuple(id) => self.tuple(id).to_vec(),
+            _ => self.key(ty).into_iter().chain(self.element(ty)).collect(),
+        }
+    }
+
+    /// Whether `ty` or one of its parts, at any depth, passes the test.
+    pub fn any(&self, ty: Type, test: &dyn Fn(Type) -> bool) -> bool {
+        test(ty) || self.parts(ty).into_iter().any(|part| self.any(part, test))
     }
 
     /// Returns the key type of a map.

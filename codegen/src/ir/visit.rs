@@ -17,6 +17,7 @@ macro_rules! walkers {
                     ExprKind::Field(inner, _)
                     | ExprKind::ErrorCode(inner)
                     | ExprKind::ErrorMessage(inner)
+                    | ExprKind::Element(inner, _)
                     | ExprKind::Unary(_, inner)
                     | ExprKind::Convert(_, inner)
                     | ExprKind::Find(_, inner)

@@ -2,7 +2,6 @@
 
 use cmsl_parser::{Diagnostic, Span, ast};
 
-use super::operator::is_ordered;
 use super::template::has_no_parts;
 use super::{Lower, poison, typed};
 use crate::checker::{Nondeterminism, Receiver, Write};
@@ -36,7 +35,10 @@ impl<'a> Lower<'_, 'a> {
     }
 
     /// Like `builtin`, for a function that exists and for arguments that are already lowered.
-    pub fn builtin_of(&mut self, name: &ast::Name, arguments: Vec<Expr>, span: Span) -> Expr {
+    pub fn builtin_of(&mut self, name: &ast::Name, mut arguments: Vec<Expr>, span: Span) -> Expr {
+        if name.as_str() == "hash" {
+            arguments = arguments.into_iter().map(|it| self.hashed(it)).collect();
+        }
         if self.rounds_to_digits(name, &arguments, span) {
             return poison(span);
         }
@@ -174,7 +176,7 @@ impl<'a> Lower<'_, 'a> {
             return poison(span);
         };
         let ty = first.ty;
-        if !is_ordered(ty) {
+        if !self.is_ordered(ty) {
             let message = format!("values of type `{}` cannot be ordered", self.show(ty));
             self.report(Diagnostic::new(types::BAD_OPERANDS, span, message));
             return poison(span);
@@ -286,10 +288,12 @@ impl<'a> Lower<'_, 'a> {
         let overload = self.overload(entries, name, arguments)?;
         let [ty, _] = overload.bindings;
         let (cannot, help) = match overload.entry.signature.bound {
-            Some(Bound::Ordered) if !is_ordered(ty) && name.as_str() == "sort" => {
+            Some(Bound::Ordered) if !self.is_ordered(ty) && name.as_str() == "sort" => {
                 ("ordered", "sort by a key: `sort_by (x => x->name)`")
             }
-            Some(Bound::Ordered) if !is_ordered(ty) => ("ordered", "write a loop over the map"),
+            Some(Bound::Ordered) if !self.is_ordered(ty) => {
+                ("ordered", "write a loop over the map")
+            }
             Some(Bound::Printable) if !has_no_parts(ty) => (
                 "joined",
                 "collect a string for each element in a `list<string>`, and join that",

@@ -6,6 +6,7 @@
 
 use cmsl_parser::{Diagnostic, Span, ast};
 
+use super::contents::is_composite;
 use super::convert::{Fit, common_numeric_type};
 use super::{Lower, poison, typed};
 use crate::codes::types;
@@ -29,6 +30,9 @@ impl<'a> Lower<'_, 'a> {
             ast::ExprKind::Collection(ast::Collection::Set(all)) => {
                 (Shape::Set, all.iter().collect())
             }
+            ast::ExprKind::Collection(ast::Collection::Tuple(all)) => {
+                (Shape::Tuple, all.iter().collect())
+            }
             ast::ExprKind::Collection(ast::Collection::Map(all)) => (
                 Shape::Map,
                 all.iter().flat_map(|(key, value)| [key, value]).collect(),
@@ -47,6 +51,10 @@ impl<'a> Lower<'_, 'a> {
         if let Some(ty) = self.own_type(&expr) {
             return self.convert(expr, ty, "");
         }
+        if let Some((Shape::Tuple, elements)) = indefinite(&expr) {
+            self.report_untyped_tuple(elements, expr.span);
+            return poison(expr.span);
+        }
         self.report(
             Diagnostic::new(
                 types::UNKNOWN_ELEMENTS,
@@ -63,14 +71,18 @@ impl<'a> Lower<'_, 'a> {
         let Some((shape, elements)) = indefinite(expr) else {
             return Some(expr.ty).filter(|ty| *ty != Type::Null);
         };
-        let step = if shape == Shape::Map { 2 } else { 1 };
+        let step = match shape {
+            Shape::Tuple => return self.own_tuple_type(elements),
+            Shape::Map => 2,
+            Shape::List | Shape::Set => 1,
+        };
         let first = self.common_type(elements.iter().step_by(step))?;
         match shape {
             Shape::List => Some(self.checker.wrap(first, Type::List)),
             _ if !self.checker.is_key(first) => None,
             Shape::Set => Some(self.checker.wrap(first, Type::Set)),
-            Shape::Map if first == Type::Poison => Some(first),
-            Shape::Map => {
+            _ if first == Type::Poison => Some(first),
+            _ => {
                 let value = self.common_type(elements.iter().skip(1).step_by(2))?;
                 let key = self.checker.program.types.intern(first);
                 Some(self.checker.wrap(value, |value| Type::Map(key, value)))
@@ -86,6 +98,9 @@ impl<'a> Lower<'_, 'a> {
                 continue;
             };
             common = Some(match common {
+                Some(known) if ty != Type::Poison && (is_composite(known) || is_composite(ty)) => {
+                    self.joined_type(known, ty).unwrap_or(known)
+                }
                 Some(known)
                     if ty != Type::Poison && ty != Type::Decimal && !self.converts(known, ty) =>
                 {
@@ -114,6 +129,9 @@ impl<'a> Lower<'_, 'a> {
     }
 
     pub fn literal_fit(&mut self, literal: (Shape, &[Expr]), to: Type) -> Option<Fit> {
+        if let (Shape::Tuple, elements) = literal {
+            return self.tuple_fit(elements, to);
+        }
         let types = self.element_types(literal, to)?;
         let mut worst = match (literal.0, to) {
             (Shape::List, Type::List(_)) | (Shape::Set, Type::Set(_)) | (Shape::Map, _) => {
@@ -134,6 +152,9 @@ impl<'a> Lower<'_, 'a> {
         let ExprKind::Collection(shape, elements) = expr.kind else {
             return expr;
         };
+        if shape == Shape::Tuple {
+            return self.tuple_as(elements, to, span, note);
+        }
         let Some(types) = types else {
             let found = if shape == Shape::Map {
                 "map<…>"

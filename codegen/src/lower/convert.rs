@@ -7,6 +7,10 @@ use super::{Lower, typed};
 use crate::codes::types;
 use crate::ir::{Conversion, Expr, ExprKind, Literal, Type};
 
+/// The advice for an optional that is used in place of its value.
+pub(super) const UNWRAP: &str =
+    "it may be `null`: get its value with `.value ()` or `.value_or (…)`";
+
 /// The quality of the match between an argument and a parameter. Smaller is better.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Fit {
@@ -15,6 +19,10 @@ pub(crate) enum Fit {
     Constant,
     /// A number that becomes a `decimal`.
     Decimal,
+    /// A value that becomes an optional of its own type.
+    Wrapped,
+    /// A value that becomes an optional of another type.
+    ConvertedAndWrapped,
     /// Arithmetic on integers and floating-point literals that is done with decimals instead.
     DecimalArithmetic,
 }
@@ -25,6 +33,9 @@ impl<'a> Lower<'_, 'a> {
     pub fn convert(&mut self, expr: Expr, to: Type, note: &str) -> Expr {
         if expr.ty == Type::Poison || to == Type::Poison {
             return Expr { ty: to, ..expr };
+        }
+        if let Some(content) = self.wrapped_type(&expr, to) {
+            return self.wrapped(expr, content, to, note);
         }
         if indefinite(&expr).is_some() {
             return self.literal_as(expr, to, note);
@@ -44,6 +55,9 @@ impl<'a> Lower<'_, 'a> {
 
     /// Returns how well an expression matches the type `to`, or `None` if it cannot be converted.
     pub fn fit(&mut self, expr: &Expr, to: Type) -> Option<Fit> {
+        if let Some(content) = self.wrapped_type(expr, to) {
+            return self.wrapped_fit(expr, content);
+        }
         if let Some(literal) = indefinite(expr).filter(|_| to != Type::Poison) {
             return self.literal_fit(literal, to);
         }
@@ -86,6 +100,7 @@ impl<'a> Lower<'_, 'a> {
             (Type::Class(_), Type::Class(_)) | (Type::Keyed(_), _) => {
                 step(expr, Conversion::Upcast, to)
             }
+            (Type::Optional(_) | Type::Tuple(_), _) => step(expr, Conversion::Contents, to),
             (Type::Array(_), Type::Array(_)) => step(expr, Conversion::ArrayUpcast, to),
             (Type::Array(element), Type::Class(_)) => {
                 let element = self.checker.program.types.at(element);
@@ -153,11 +168,14 @@ impl<'a> Lower<'_, 'a> {
         }
     }
 
-    /// Whether a reference or array converts implicitly.
+    /// Whether a reference, array, optional or tuple converts implicitly.
     pub fn converts(&self, from: Type, to: Type) -> bool {
         let program = &self.checker.program;
         match (from, to) {
-            (Type::Null, Type::Class(_) | Type::Keyed(_) | Type::Blob) => true,
+            (Type::Null, _) => to.is_nullable(),
+            (Type::Optional(_), Type::Optional(_)) | (Type::Tuple(_), Type::Tuple(_)) => {
+                self.part_converts(from, to)
+            }
             (Type::Class(from), Type::Class(to)) | (Type::Keyed(from), Type::Keyed(to)) => {
                 program.derives_from(from, to)
             }
@@ -192,6 +210,9 @@ impl<'a> Lower<'_, 'a> {
         let (found, expected) = (self.show(from), self.show(to));
         let diagnostic = match (from, to) {
             (Type::Void, _) => no_value(span),
+            (Type::Optional(_), _) if !matches!(to, Type::Optional(_)) => {
+                types::mismatch(span, &expected, &found, note).help(UNWRAP)
+            }
             _ if from.is_number() && to.is_number() => {
                 match self.checker.evaluate(expr).ok().flatten() {
                     Some(Literal::Integer(value)) if to.is_integer() => {
@@ -270,7 +291,7 @@ impl<'a> Lower<'_, 'a> {
             (Type::Future(_), _) => types::mismatch(span, &expected, &found, note)
                 .help("use `->result` to get the reply of a future"),
             (Type::Null, _) => types::mismatch(span, &expected, &found, note)
-                .help("only class references can be `null`"),
+                .help("only class references and optionals can be `null`"),
             (_, Type::Class(_)) if from.is_number() => {
                 types::mismatch(span, &expected, &found, note).help(format!(
                     "a number is never converted to an object: create one with `new {expected} (…)`"

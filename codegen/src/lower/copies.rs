@@ -107,6 +107,7 @@ impl<'a> Copies<'a> {
             ExprKind::Field(whole, _)
             | ExprKind::Index(whole, _)
             | ExprKind::MapGet(whole, _)
+            | ExprKind::Element(whole, _)
             | ExprKind::Convert(_, whole) => self.reply_in(whole),
             _ => None,
         }

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use cmsl_parser::{Diagnostic, Span, ast};
 
 use super::collection::indefinite;
-use super::convert::no_value;
+use super::contents::is_composite;
+use super::convert::{UNWRAP, no_value};
 use super::{Lower, poison, typed};
 use crate::codes::types;
 use crate::ir::{Conversion, Expr, ExprKind, Literal, StepOp, Type, UnaryOp};
@@ -103,6 +104,7 @@ impl<'a> Lower<'_, 'a> {
             otherwise,
         } = &expr.kind
             && (ty == Type::Decimal
+                || is_composite(ty)
                 || [then, otherwise]
                     .iter()
                     .any(|it| matches!(it.kind, ast::ExprKind::Collection(_))))
@@ -133,14 +135,16 @@ impl<'a> Lower<'_, 'a> {
         let message = format!("{what} must be `boolean`, not `{found}`");
         let help = match value.ty {
             ty if ty.is_number() => "compare it: `… != 0`",
-            Type::Class(_) | Type::Keyed(_) => "compare it: `… != null`",
+            Type::Class(_) | Type::Keyed(_) | Type::Optional(_) => "compare it: `… != null`",
             _ => "use a comparison",
         };
         let error = Diagnostic::new(types::NOT_BOOLEAN, value.span, message).help(help);
         let is_variable = matches!(value.kind, ExprKind::Local(_) | ExprKind::Field(..));
         self.report(match value.ty {
             _ if !is_variable || what != "a condition" => error,
-            Type::Class(_) | Type::Keyed(_) => error.insert_after(value.span, " != null"),
+            Type::Class(_) | Type::Keyed(_) | Type::Optional(_) => {
+                error.insert_after(value.span, " != null")
+            }
             ty if ty.is_number() => error.insert_after(value.span, " != 0"),
             _ => error,
         });
@@ -265,7 +269,10 @@ impl<'a> Lower<'_, 'a> {
         span: Span,
     ) -> Expr {
         let condition = self.condition(condition);
-        let (then, otherwise) = (self.flexible(then), self.flexible(otherwise));
+        let (mut then, mut otherwise) = (self.flexible(then), self.flexible(otherwise));
+        if let Some(ty) = self.optional_branches(&then, &otherwise) {
+            (then, otherwise) = (self.convert(then, ty, ""), self.convert(otherwise, ty, ""));
+        }
         let Some((then, otherwise)) = self.unify(then, otherwise, span) else {
             return poison(span);
         };
@@ -281,6 +288,9 @@ impl<'a> Lower<'_, 'a> {
     pub fn unify(&mut self, a: Expr, b: Expr, span: Span) -> Option<(Expr, Expr)> {
         if a.ty == Type::Poison || b.ty == Type::Poison {
             return None;
+        }
+        if let Some(ty) = self.common_composite(&a, &b) {
+            return Some((self.convert(a, ty, ""), self.convert(b, ty, "")));
         }
         if indefinite(&a).is_some() || indefinite(&b).is_some() {
             let (first, second) = if indefinite(&b).is_some() {
@@ -394,6 +404,7 @@ impl<'a> Lower<'_, 'a> {
             Type::Bytes => (Type::Octet, None),
             Type::Class(_) => (object.ty, None),
             Type::Keyed(class) => return self.key_of(object, class, index, span),
+            Type::Tuple(_) => return self.tuple_element(object, index, span),
             Type::Map(key, value) => (types.at(value), Some(types.at(key))),
             ty => {
                 self.value(index);
@@ -401,8 +412,9 @@ impl<'a> Lower<'_, 'a> {
                     let message = format!("`{}` cannot be indexed", self.show(ty));
                     let help = match ty {
                         Type::Set(_) | Type::Bag(_) => "iterate over it instead: `for (T x : c)`",
+                        Type::Optional(_) => UNWRAP,
                         _ => {
-                            "only lists, arrays, strings, maps and groups of objects can be \
+                            "only lists, arrays, strings, maps, tuples and groups of objects can be \
                              indexed"
                         }
                     };

@@ -27,6 +27,9 @@ impl<'a> Lower<'_, 'a> {
                 names.push(&item.name);
                 names.extend(item.value.as_ref().map(|(_, name)| name));
             }
+            ast::StmtKind::ForUnpack(item) => {
+                names.extend(item.bindings.variables.iter().map(|(_, name)| name));
+            }
             ast::StmtKind::For(item) => {
                 if let Some(ast::StmtKind::Variables(it)) = item.initial.first().map(|it| &it.kind)
                 {

@@ -53,6 +53,7 @@ impl<'a> BareBody<'a> {
             ast::StmtKind::While { body, .. } => ("while", &**body),
             ast::StmtKind::For(item) => ("for", &item.body),
             ast::StmtKind::ForIn(item) => ("for", &item.body),
+            ast::StmtKind::ForUnpack(item) => ("for", &item.body),
             ast::StmtKind::ForEvery(item) => ("for every", &item.body),
             _ => return None,
         };

@@ -2,10 +2,11 @@
 
 use cmsl_parser::{Diagnostic, Span, ast};
 
+use super::contents::is_composite;
 use super::convert::widens;
 use super::{Jump, Lower};
 use crate::codes::types;
-use crate::ir::{Conversion, Label, LocalId, StmtKind, Type};
+use crate::ir::{Conversion, Expr, Label, LocalId, StmtKind, Type};
 
 impl<'a> Lower<'_, 'a> {
     /// Calls `run` inside a new loop or `switch`. Returns the label, the result of `run`, and
@@ -94,25 +95,7 @@ impl<'a> Lower<'_, 'a> {
             }
             _ => self.value(&item.collection),
         };
-        let types = &self.checker.program.types;
-        let element = match collection.ty {
-            Type::List(id) | Type::Set(id) | Type::Bag(id) | Type::Array(id) => Some(types.at(id)),
-            Type::Map(key, _) => Some(types.at(key)),
-            Type::String => Some(Type::Char),
-            Type::Bytes => Some(Type::Octet),
-            Type::Class(_) => Some(collection.ty),
-            Type::Poison => Some(Type::Poison),
-            _ => None,
-        };
-        if element.is_none() {
-            let message = format!("cannot iterate over `{}`", self.show(collection.ty));
-            let error = Diagnostic::new(types::NOT_ITERABLE, collection.span, message);
-            self.report(match collection.ty {
-                Type::Keyed(_) => error.help(crate::codes::LIST_KEYS),
-                _ => error,
-            });
-        }
-        let mut element = element.unwrap_or(Type::Poison);
+        let mut element = self.iterated_type(&collection);
         let values = match (collection.ty, &item.value) {
             (Type::Map(_, value), _) => self.checker.program.types.at(value),
             (ty, Some((second, _))) if element != Type::Poison => {
@@ -142,6 +125,29 @@ impl<'a> Lower<'_, 'a> {
         })
     }
 
+    /// Returns the type of the values that a loop over `collection` visits.
+    pub fn iterated_type(&mut self, collection: &Expr) -> Type {
+        let types = &self.checker.program.types;
+        let element = match collection.ty {
+            Type::List(id) | Type::Set(id) | Type::Bag(id) | Type::Array(id) => Some(types.at(id)),
+            Type::Map(key, _) => Some(types.at(key)),
+            Type::String => Some(Type::Char),
+            Type::Bytes => Some(Type::Octet),
+            Type::Class(_) => Some(collection.ty),
+            Type::Poison => Some(Type::Poison),
+            _ => None,
+        };
+        if element.is_none() {
+            let message = format!("cannot iterate over `{}`", self.show(collection.ty));
+            let error = Diagnostic::new(types::NOT_ITERABLE, collection.span, message);
+            self.report(match collection.ty {
+                Type::Keyed(_) => error.help(crate::codes::LIST_KEYS),
+                _ => error,
+            });
+        }
+        element.unwrap_or(Type::Poison)
+    }
+
     fn loop_variable(
         &mut self,
         written: &ast::Type,
@@ -169,6 +175,9 @@ impl<'a> Lower<'_, 'a> {
             && self.checker.program.derives_from(from, to)
         {
             return Some(Conversion::Upcast);
+        }
+        if is_composite(to) && self.part_converts(from, to) {
+            return Some(Conversion::Contents);
         }
         let (expected, found) = (self.show(to), self.show(from));
         let message = format!("the elements have type `{found}`, not `{expected}`");

@@ -17,13 +17,13 @@ impl<'a> Lower<'_, 'a> {
     pub fn key_of(&mut self, server: Expr, class: ClassId, key: &'a ast::Expr, span: Span) -> Expr {
         let key = self.value(key);
         let reported = self.checker.diagnostics.len();
-        let is_number = key.ty.is_integer();
+        let has_text = key.ty.is_integer() || matches!(key.ty, Type::Tuple(_));
         let key = self.convert(key, Type::String, "a key");
         if let Some(mismatch) = self
             .checker
             .diagnostics
             .get_mut(reported)
-            .filter(|_| is_number)
+            .filter(|_| has_text)
         {
             mismatch.help = Some("a key is a string: write `to_string (…)`".to_owned());
         }

@@ -3,7 +3,8 @@
 use cmsl_parser::{Diagnostic, Span, ast};
 
 use super::collection::indefinite;
-use super::convert::common_numeric_type;
+use super::convert::{UNWRAP, common_numeric_type};
+use super::tuple::is_tuple_literal;
 use super::{Lower, poison, typed};
 use crate::codes::types;
 use crate::ir::{BinaryOp, Comparison, Expr, ExprKind, Link, LinkOp, Shape, Type};
@@ -61,6 +62,7 @@ impl<'a> Lower<'_, 'a> {
         // In `[1] + list`, the literal takes the type of the list.
         let mut value = match links.last() {
             Some((ast::BinaryOp::Add, ..)) => self.flexible(first),
+            Some(_) if is_tuple_literal(first) => self.flexible(first),
             _ => self.value(first),
         };
         for (op, op_span, right, span) in links.into_iter().rev() {
@@ -68,6 +70,7 @@ impl<'a> Lower<'_, 'a> {
                 ast::BinaryOp::Equal | ast::BinaryOp::NotEqual | ast::BinaryOp::Add => {
                     self.flexible(right)
                 }
+                _ if is_tuple_literal(right) => self.flexible(right),
                 _ => self.value(right),
             };
             value = self.binary(op, op_span, value, right, span);
@@ -111,6 +114,7 @@ impl<'a> Lower<'_, 'a> {
         match operator(op) {
             Operator::And | Operator::Or => {
                 let what = format!("an operand of `{}`", op.symbol());
+                let (left, right) = (self.definite(left), self.definite(right));
                 let (left, right) = (self.boolean(left, &what), self.boolean(right, &what));
                 if left.ty == Type::Poison || right.ty == Type::Poison {
                     return typed(poison(span).kind, Type::Boolean, span);
@@ -158,7 +162,7 @@ impl<'a> Lower<'_, 'a> {
             return wrong;
         };
         let equality = matches!(comparison, Comparison::Equal | Comparison::NotEqual);
-        if !equality && !is_ordered(left.ty) {
+        if !equality && !self.is_ordered(left.ty) {
             let message = format!("values of type `{}` cannot be ordered", self.show(left.ty));
             self.report(
                 Diagnostic::new(types::BAD_OPERANDS, span, message).note(format!(
@@ -170,6 +174,17 @@ impl<'a> Lower<'_, 'a> {
         }
         let kind = ExprKind::Compare(comparison, Box::new(left), Box::new(right));
         typed(kind, Type::Boolean, span)
+    }
+
+    /// Whether the type supports `<`. A boolean does only as a part of an optional or a tuple.
+    pub fn is_ordered(&self, ty: Type) -> bool {
+        match ty {
+            Type::Optional(_) | Type::Tuple(_) => {
+                (self.checker.program.types.parts(ty).into_iter())
+                    .all(|part| part == Type::Boolean || self.is_ordered(part))
+            }
+            _ => is_ordered_scalar(ty),
+        }
     }
 
     /// Lowers an arithmetic, bitwise or shift operator. Neither operand may have `Type::Poison`,
@@ -300,7 +315,12 @@ impl<'a> Lower<'_, 'a> {
             .label(left.span, format!("`{a}`"))
             .label(right.span, format!("`{b}`"));
         let either = |ty: Type| left.ty == ty || right.ty == ty;
-        if either(Type::String) && either(Type::Bytes) {
+        if [left.ty, right.ty]
+            .iter()
+            .any(|it| matches!(it, Type::Optional(_)))
+        {
+            diagnostic = diagnostic.help(UNWRAP);
+        } else if either(Type::String) && either(Type::Bytes) {
             diagnostic = diagnostic
                 .help("convert the string with `bytes (…)`, or the bytes with `.text ()`");
         } else if either(Type::String) && symbol.starts_with('+') {
@@ -357,8 +377,8 @@ fn is_list(expr: &Expr) -> bool {
     matches!(expr.ty, Type::List(_)) || matches!(indefinite(expr), Some((Shape::List, _)))
 }
 
-/// Whether the type supports `<`.
-pub(super) fn is_ordered(ty: Type) -> bool {
+/// Whether the type supports `<`, and has no parts.
+pub(super) fn is_ordered_scalar(ty: Type) -> bool {
     ty.is_number()
         || matches!(
             ty,

@@ -58,6 +58,7 @@ impl Lower<'_, '_> {
             ExprKind::Field(object, field) => return Some((PlaceRoot::Field(object, field), ty)),
             ExprKind::ErrorCode(error) => (error, StepKind::ErrorCode),
             ExprKind::ErrorMessage(error) => (error, StepKind::ErrorMessage),
+            ExprKind::Element(tuple, index) => (tuple, StepKind::Element(index)),
             ExprKind::MapGet(map, key) => (map, StepKind::Key(*key)),
             ExprKind::Index(object, index) => match object.ty {
                 Type::List(_) | Type::Array(_) => (object, StepKind::Index(*index)),

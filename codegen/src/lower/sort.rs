@@ -3,7 +3,6 @@
 
 use cmsl_parser::{Diagnostic, Span, ast};
 
-use super::operator::is_ordered;
 use super::{Lower, typed};
 use crate::codes::types;
 use crate::ir::{Block, Builtin, Expr, ExprKind, LocalId, Mutation, Rust, Stmt, StmtKind, Type};
@@ -29,7 +28,7 @@ impl<'a> Lower<'_, 'a> {
             };
             let (local, key) =
                 self.scoped(|lower| (lower.declare(name, element), lower.value(key)));
-            if !is_ordered(key.ty) && !matches!(key.ty, Type::Boolean | Type::Poison) {
+            if !self.is_ordered(key.ty) && !matches!(key.ty, Type::Boolean | Type::Poison) {
                 let message = format!("values of type `{}` cannot be ordered", self.show(key.ty));
                 let help = "use a number, string, enum, time or boolean as the key";
                 self.report(Diagnostic::new(types::BAD_OPERANDS, key.span, message).help(help));
@@ -87,6 +86,7 @@ impl<'a> Lower<'_, 'a> {
                 self.evaluate_once(of, out);
                 index
             }
+            ExprKind::Element(tuple, _) => return self.evaluate_once(tuple, out),
             ExprKind::Field(object, _) => object,
             _ => return,
         };
@@ -97,28 +97,6 @@ impl<'a> Lower<'_, 'a> {
             let value = Some((**operand).clone());
             **operand = self.temporary("operand", operand.ty, value, out, operand.span);
         }
-    }
-
-    /// Declares a variable that the source cannot name, and returns an expression that reads it.
-    fn temporary(
-        &mut self,
-        name: &str,
-        ty: Type,
-        init: Option<Expr>,
-        out: &mut Vec<Stmt>,
-        span: Span,
-    ) -> Expr {
-        let local = self.add_local(name, Span::default(), ty);
-        if let Some(declared) = self.locals.last_mut() {
-            declared.is_used = true;
-        }
-        let kind = StmtKind::Declare {
-            local,
-            length: None,
-            init,
-        };
-        out.push(Stmt { kind, span });
-        typed(ExprKind::Local(local), ty, span)
     }
 }
 

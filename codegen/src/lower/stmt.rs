@@ -9,8 +9,8 @@ use super::operator::compute_op;
 use super::{Lower, poison, typed};
 use crate::codes::{servers, types};
 use crate::ir::{
-    AssignOp, BinaryOp, Block, Builtin, Catch, ClassId, Expr, ExprKind, Literal, Mutation, Place,
-    PlaceRoot, Rust, StepKind, Stmt, StmtKind, Template, Type,
+    AssignOp, BinaryOp, Block, Builtin, Catch, ClassId, Expr, ExprKind, Literal, LocalId, Mutation,
+    Place, PlaceRoot, Rust, StepKind, Stmt, StmtKind, Template, Type,
 };
 
 /// Maximum number of arms in an `if … else if` chain that is lowered to nested `if` statements.
@@ -65,6 +65,10 @@ impl<'a> Lower<'_, 'a> {
                 self.variables(variables, out);
                 return true;
             }
+            ast::StmtKind::Unpack { bindings, value } => {
+                self.unpack(bindings, value, out);
+                return true;
+            }
             ast::StmtKind::Expr(expr) => (self.expr_statement(expr), true),
             ast::StmtKind::Assign {
                 target,
@@ -85,6 +89,7 @@ impl<'a> Lower<'_, 'a> {
             ast::StmtKind::DoWhile { body, condition } => self.do_while(body, condition),
             ast::StmtKind::For(item) => self.for_loop(item),
             ast::StmtKind::ForIn(item) => self.for_in(item),
+            ast::StmtKind::ForUnpack(item) => (self.for_unpack(item), true),
             ast::StmtKind::ForEvery(item) => self.for_every(item),
             ast::StmtKind::Switch(switch) => self.switch(switch),
             ast::StmtKind::Break => match self.break_out(span) {
@@ -169,15 +174,7 @@ impl<'a> Lower<'_, 'a> {
                     message,
                 ));
             }
-            let local = self.declare(&declarator.name, ty);
-            if let Some(fresh) = self.fresh.get_mut(local.index()) {
-                *fresh = matches!(ty, Type::Class(_));
-            }
-            if matches!(ty, Type::Class(_)) {
-                self.locality.declare(local);
-            }
-            self.note_assigned(local, init.as_ref());
-            self.note_host(local, init.as_ref());
+            let local = self.declare_variable(&declarator.name, ty, init.as_ref());
             if variables.constant.is_some() {
                 self.constants.insert(local);
             }
@@ -190,6 +187,24 @@ impl<'a> Lower<'_, 'a> {
                 span: declarator.span,
             });
         }
+    }
+
+    pub fn declare_variable(
+        &mut self,
+        name: &'a ast::Name,
+        ty: Type,
+        init: Option<&Expr>,
+    ) -> LocalId {
+        let local = self.declare(name, ty);
+        if let Some(fresh) = self.fresh.get_mut(local.index()) {
+            *fresh = matches!(ty, Type::Class(_));
+        }
+        if matches!(ty, Type::Class(_)) {
+            self.locality.declare(local);
+        }
+        self.note_assigned(local, init);
+        self.note_host(local, init);
+        local
     }
 
     fn array_length(&mut self, size: &'a ast::Expr) -> Expr {
@@ -266,6 +281,9 @@ impl<'a> Lower<'_, 'a> {
         span: Span,
     ) -> Option<StmtKind> {
         let Some(op) = op.map(compute_op) else {
+            if let ast::ExprKind::Collection(ast::Collection::Tuple(targets)) = &target.kind {
+                return Some(self.assign_each(targets, value, span));
+            }
             return self.overwriting(target, |lower, target| {
                 let place = lower.place(target.clone());
                 let value = lower.expect(value, target.ty, "the assigned value");

@@ -137,9 +137,13 @@ impl<'a> Lower<'_, 'a> {
         match ty {
             Type::Class(id) => program.class(id).kind != ClassKind::External,
             Type::Keyed(_) => true,
-            Type::List(_) | Type::Set(_) | Type::Bag(_) | Type::Array(_) | Type::Map(..) => {
-                (types.key(ty).into_iter().chain(types.element(ty))).all(|it| self.is_printable(it))
-            }
+            Type::List(_)
+            | Type::Set(_)
+            | Type::Bag(_)
+            | Type::Array(_)
+            | Type::Map(..)
+            | Type::Optional(_)
+            | Type::Tuple(_) => types.parts(ty).into_iter().all(|it| self.is_printable(it)),
             _ => has_no_parts(ty),
         }
     }
@@ -147,7 +151,7 @@ impl<'a> Lower<'_, 'a> {
 
 /// Whether values of this type are printable, and are neither collections nor objects.
 pub(super) fn has_no_parts(ty: Type) -> bool {
-    super::operator::is_ordered(ty)
+    super::operator::is_ordered_scalar(ty)
         || matches!(
             ty,
             Type::Boolean | Type::Blob | Type::Timer | Type::Host | Type::Error | Type::Poison

@@ -155,7 +155,7 @@ impl<'p> Collector<'p> {
     fn place(&mut self, place: &Place, own_key: bool, reads: bool) {
         let own_element = place.steps.first().is_some_and(|step| match &step.kind {
             StepKind::Index(index) | StepKind::Key(index) => self.is_index(index),
-            StepKind::ErrorCode | StepKind::ErrorMessage => false,
+            StepKind::ErrorCode | StepKind::ErrorMessage | StepKind::Element(_) => false,
         });
         let (variable, may_be_own) = match &place.root {
             PlaceRoot::Local(id) => (Variable::Local(*id), true),

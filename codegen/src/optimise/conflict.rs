@@ -124,15 +124,11 @@ fn sent_fields(program: &Program, sent: &[&Expr]) -> BTreeSet<FieldId> {
 }
 
 /// Appends the classes of the references contained in a value of type `ty`.
-fn classes_in(program: &Program, mut ty: Type, found: &mut Vec<ClassId>) {
-    loop {
-        if let Some(Type::Class(key)) = program.types.key(ty) {
-            found.push(key);
-        }
-        match (ty, program.types.element(ty)) {
-            (Type::Class(id), _) => return found.push(id),
-            (_, Some(inner)) => ty = inner,
-            (_, None) => return,
+fn classes_in(program: &Program, ty: Type, found: &mut Vec<ClassId>) {
+    match ty {
+        Type::Class(id) => found.push(id),
+        _ => {
+            (program.types.parts(ty).into_iter()).for_each(|part| classes_in(program, part, found))
         }
     }
 }

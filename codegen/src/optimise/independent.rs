@@ -177,7 +177,9 @@ fn reach(expr: &Expr) -> Option<Result<&Expr, Span>> {
         return Some(Ok(expr));
     }
     match &expr.kind {
-        ExprKind::Convert(_, inner) | ExprKind::Unary(_, inner) => reach(inner),
+        ExprKind::Convert(_, inner) | ExprKind::Unary(_, inner) | ExprKind::Element(inner, _) => {
+            reach(inner)
+        }
         ExprKind::Binary(_, left, right)
         | ExprKind::Compare(_, left, right)
         | ExprKind::Index(left, right) => reach(left).or_else(|| reach(right)),

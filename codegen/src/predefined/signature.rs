@@ -120,9 +120,9 @@ impl Pattern {
             (Self::Collection("list", patterns), Type::List(_))
             | (Self::Collection("set", patterns), Type::Set(_))
             | (Self::Collection("bag", patterns), Type::Bag(_))
+            | (Self::Collection("optional", patterns), Type::Optional(_))
             | (Self::Collection("map", patterns), Type::Map(..)) => {
-                let arguments = types.key(ty).into_iter().chain(types.element(ty));
-                let mut pairs = patterns.iter().zip(arguments);
+                let mut pairs = patterns.iter().zip(types.parts(ty));
                 pairs.all(|(pattern, ty)| pattern.matches(ty, types, bindings))
             }
             (Self::Collection("keyed", _), Type::Keyed(_)) => true,

@@ -235,6 +235,11 @@ table! {
         "map<K, V> map<K, V>::range_before (K before) const where K is ordered" => method("range_before(&)"), "The entries with `key < before`.";
         "map<string, V> map<string, V>::with_prefix (string prefix) const" => method("with_prefix(&)"), "The entries whose keys start with `prefix`.";
     }
+    "Methods of optionals" {
+        "boolean optional<T>::has_value () const" => method("is_some()"), "Whether it is not `null`.";
+        "T optional<T>::value () const" => function("cmsl_runtime::value::optional::value()?"), "The value. Raises `no_such_element` if it is `null`.";
+        "T optional<T>::value_or (T otherwise) const" => function("Option::unwrap_or()"), "The value, or `otherwise` if it is `null`.";
+    }
     "Methods of decimals" {
         "decimal decimal::round (int digits) const" => method("round()?"),
             "The value with exactly this many digits after the point. Halves are rounded away from zero.";

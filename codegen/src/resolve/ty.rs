@@ -87,6 +87,17 @@ impl<'a> Checker<'a> {
                 self.wrap(result, Type::Future)
             }
             ast::TypeKind::Keyed(class) => self.keyed_type(class, ty.span, scope),
+            ast::TypeKind::Optional(content) => {
+                let resolved = self.value_type(content, scope);
+                self.optional_of(resolved, content.span)
+            }
+            ast::TypeKind::Tuple(elements) => {
+                let elements = elements
+                    .iter()
+                    .map(|it| self.value_type(it, scope))
+                    .collect();
+                self.tuple_of(elements, ty.span)
+            }
             ast::TypeKind::Named(path) => self.named_type(path, scope),
             ast::TypeKind::Error => Type::Poison,
         }
@@ -140,7 +151,7 @@ impl<'a> Checker<'a> {
         }
         let message = format!("`{}` cannot be used as a {what}", self.show(resolved));
         self.report(Diagnostic::new(types::BAD_KEY, ty.span, message).help(
-            "use an integer, decimal, char, boolean, string, bytes, enum, date, time, host or class, or a `bag`",
+            "use an integer, decimal, char, boolean, string, bytes, enum, date, time, host or class, a tuple of them, or a `bag`",
         ));
         Type::Poison
     }
@@ -157,6 +168,9 @@ impl<'a> Checker<'a> {
     }
 
     pub fn is_key(&self, ty: Type) -> bool {
+        if let Type::Optional(_) | Type::Tuple(_) = ty {
+            return (self.program.types.parts(ty).into_iter()).all(|part| self.is_key(part));
+        }
         !self.holds_extern(ty)
             && !matches!(
                 ty,

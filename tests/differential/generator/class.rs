@@ -42,7 +42,8 @@ impl Generator {
     }
 
     fn field_type(&mut self) -> Ty {
-        match self.random.below(8) {
+        match self.random.below(9) {
+            8 => self.composite(),
             0 => Ty::List(Rc::new(self.simple())),
             1 => Ty::Boolean,
             2 if !self.classes.is_empty() => self.class_type(),

@@ -147,6 +147,7 @@ impl Generator {
                 self.new_object(*id, 0)
             }
             Ty::Decimal => self.decimal_leaf(),
+            Ty::Optional(_) | Ty::Tuple(_) => self.composite_literal(ty),
             other => self.collection_literal(other),
         }
     }

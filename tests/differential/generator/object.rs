@@ -164,6 +164,7 @@ impl Generator {
                 Ty::List(_) | Ty::Set(_) | Ty::Bag(_) | Ty::Map(..) if self.random.percent(50) => {
                     self.line("return to_string (all);")
                 }
+                Ty::Optional(_) | Ty::Tuple(_) => self.line("return to_string (all);"),
                 Ty::Error => self.line("return format (\"{}:{}\", all.code, all.message);"),
                 Ty::Map(key, of) => {
                     let (first, second) = (self.show("key", key), self.show("value", of));

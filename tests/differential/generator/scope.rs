@@ -74,6 +74,10 @@ impl Generator {
                         }
                     }
                 }
+                Ty::Tuple(of) => {
+                    let places = (0..of.len()).filter(|place| of[*place] == *ty);
+                    fields.extend(places.map(|place| format!("{name}[{place}]")));
+                }
                 Ty::Error if *ty == Ty::Int => fields.push(format!("{name}.code")),
                 Ty::Error if *ty == Ty::Text => fields.push(format!("{name}.message")),
                 _ => {}
@@ -121,6 +125,10 @@ impl Generator {
                 Ty::Enum(id) => {
                     let values = self.enums[*id].1.clone();
                     self.random.of(&values).clone()
+                }
+                Ty::Tuple(of) => {
+                    let elements = Vec::from_iter(of.iter().map(|it| self.leaf_of_key(it)));
+                    format!("({})", elements.join(", "))
                 }
                 other => format!("({}) {}", self.name_of(other), self.random.between(0, 3)),
             },

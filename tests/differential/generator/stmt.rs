@@ -50,7 +50,8 @@ impl Generator {
 
     /// Writes a statement that contains no block.
     fn plain(&mut self) {
-        match self.random.below(25) {
+        match self.random.below(28) {
+            25.. => self.composite_statement(),
             22 | 23 => self.library_statement(),
             24 => self.records(),
             0..5 => self.declaration(),
@@ -79,6 +80,10 @@ impl Generator {
 
     fn declaration(&mut self) {
         let ty = self.any();
+        self.declaration_of(ty);
+    }
+
+    pub fn declaration_of(&mut self, ty: Ty) {
         let name = match self.variable(&ty) {
             // Inside a loop or `catch`, sometimes derive the name from that of a visible variable.
             Some(name) if self.random.percent(8) && self.loops + self.catches > 0 => {

@@ -28,6 +28,8 @@ pub enum Ty {
     Map(Rc<Ty>, Rc<Ty>),
     /// An array with the given element type and length.
     Array(Rc<Ty>, usize),
+    Optional(Rc<Ty>),
+    Tuple(Vec<Ty>),
 }
 
 pub const INTEGERS: [Ty; 7] = [
@@ -108,6 +110,11 @@ impl Generator {
             Ty::Bag(of) => format!("bag<{}>", self.name_of(of)),
             Ty::Map(key, of) => format!("map<{}, {}>", self.name_of(key), self.name_of(of)),
             Ty::Array(of, _) => self.name_of(of),
+            Ty::Optional(of) => format!("optional<{}>", self.name_of(of)),
+            Ty::Tuple(of) => {
+                let names = Vec::from_iter(of.iter().map(|it| self.name_of(it)));
+                format!("tuple<{}>", names.join(", "))
+            }
         }
     }
 
@@ -136,7 +143,8 @@ impl Generator {
 
     /// Picks a type for set elements and map keys.
     fn key(&mut self) -> Ty {
-        match self.random.below(8) {
+        match self.random.below(9) {
+            8 => Ty::Tuple(vec![Ty::Int, Ty::Text]),
             0..3 => Ty::Int,
             3..5 => Ty::Text,
             5 => Ty::Char,
@@ -147,7 +155,7 @@ impl Generator {
 
     /// Picks any value or reference type.
     pub fn any(&mut self) -> Ty {
-        match self.random.below(20) {
+        match self.random.below(23) {
             0..9 => self.simple(),
             9 => Ty::Boolean,
             10 => Ty::Error,
@@ -159,7 +167,8 @@ impl Generator {
                 let key = self.key();
                 Ty::Map(Rc::new(key), Rc::new(self.element()))
             }
-            _ => Ty::Array(Rc::new(self.simple()), 2 + self.random.below(3)),
+            19 => Ty::Array(Rc::new(self.simple()), 2 + self.random.below(3)),
+            _ => self.composite(),
         }
     }
 
@@ -172,7 +181,8 @@ impl Generator {
     }
 
     fn element(&mut self) -> Ty {
-        match self.random.below(10) {
+        match self.random.below(11) {
+            10 => self.composite(),
             0..7 => self.simple(),
             7 if !self.classes.is_empty() => self.class_type(),
             7 | 8 => Ty::List(Rc::new(Ty::Int)),

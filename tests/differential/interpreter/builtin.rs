@@ -88,7 +88,7 @@ impl<'a> Interpreter<'a> {
 
     /// Evaluates `min (a, b)` or `max (a, b)`. If one operand is NaN, the result is the other.
     fn extreme(&mut self, greater: bool, a: &Value, b: &Value, of: &[Expr]) -> Step<Value> {
-        let (mut a, mut b) = (a.clone(), b.clone());
+        let (mut a, mut b) = self.aligned(a.clone(), b.clone())?;
         if a.ty().is_number() && b.ty().is_number() {
             let ty = match number::common_type(&a.ty(), &b.ty()) {
                 Some(ty) => ty,

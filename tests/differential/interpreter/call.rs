@@ -1,7 +1,7 @@
 //! Calls: overload resolution, virtual dispatch, contracts, invariants and constructors.
 
 use cmsl_parser::Span;
-use cmsl_parser::ast::{ContractKind, Expr, Function, New, Path};
+use cmsl_parser::ast::{Collection, ContractKind, Expr, ExprKind, Function, New, Path};
 
 use super::expr::is_constant;
 use super::stmt::Flow;
@@ -25,12 +25,26 @@ impl<'a> Interpreter<'a> {
     /// match.
     fn fit(&self, argument: &Expr, frame: &Frame<'a>, to: &Ty) -> Option<u8> {
         let from = self.ty_of(argument, frame);
-        if from == *to {
-            return Some(0);
+        match (&from, to, &argument.kind) {
+            _ if from == *to => return Some(0),
+            (Ty::Null | Ty::Optional(_), Ty::Optional(_), _) => {}
+            (_, Ty::Optional(content), _) => {
+                return self.fit(argument, frame, content).map(|fit| 3 + fit.min(1));
+            }
+            (Ty::Tuple(_), Ty::Tuple(of), ExprKind::Collection(Collection::Tuple(all)))
+                if all.len() == of.len() =>
+            {
+                let mut pairs = all.iter().zip(of);
+                return pairs.try_fold(0, |worst, (one, ty)| {
+                    Some(self.fit(one, frame, ty)?.max(worst))
+                });
+            }
+            _ => {}
         }
         let widens = match (&from, to) {
             (Ty::Class(derived), Ty::Class(base)) => self.world.derives(*derived, *base),
-            (Ty::Null, Ty::Class(_)) => true,
+            (Ty::Null, Ty::Class(_) | Ty::Optional(_)) => true,
+            (Ty::Optional(from), Ty::Optional(to)) => number::widens(from, to),
             (Ty::Array(of), Ty::Class(class)) => match **of {
                 Ty::Class(derived) => self.world.derives(derived, *class),
                 _ => false,

@@ -3,6 +3,7 @@
 use std::cmp::Ordering;
 use std::rc::Rc;
 
+use super::composite;
 use super::value::Value;
 
 /// Outcome of a method that modifies a collection.
@@ -20,16 +21,16 @@ fn place<T>(all: &[T], key: &Value, of: impl Fn(&T) -> &Value) -> Result<usize, 
     if let Some(found) = all.iter().position(|one| of(one).equals(key)) {
         return Ok(found);
     }
-    let greater = |one: &T| match of(one).order(key) {
-        Some(order) => order == Ordering::Greater,
-        None => of(one).is_nan() && !key.is_nan(),
-    };
+    let greater = |one: &T| rank(of(one), key).is_gt();
     Err(all.iter().position(greater).unwrap_or(all.len()))
 }
 
-/// Compares two values of an ordered type, with NaN last.
+/// Compares two values, with NaN last. Values of a type without an order are equal.
 pub fn rank(a: &Value, b: &Value) -> Ordering {
-    a.order(b).unwrap_or_else(|| a.is_nan().cmp(&b.is_nan()))
+    let by_parts = || composite::order(a, b, |a, b| Some(rank(a, b)));
+    a.order(b)
+        .or_else(by_parts)
+        .unwrap_or_else(|| a.is_nan().cmp(&b.is_nan()))
 }
 
 /// Returns a list of the values in the order of their keys.

@@ -110,6 +110,7 @@ impl<'a> Interpreter<'a> {
         let (brackets, all) = match literal {
             Collection::List(all) => (Brackets::List, self.values(all, frame)?),
             Collection::Set(all) => (Brackets::Set, self.values(all, frame)?),
+            Collection::Tuple(all) => return Ok(Value::Tuple(self.values(all, frame)?.into())),
             Collection::Map(entries) => {
                 let mut all = Vec::new();
                 for (key, value) in entries {
@@ -255,7 +256,12 @@ impl<'a> Interpreter<'a> {
         let (left_ty, right_ty) = (a.ty(), b.ty());
         let is_shift = matches!(op, BinaryOp::ShiftLeft | BinaryOp::ShiftRight);
         let (mut a, mut b) = (self.settled(a.clone())?, self.settled(b.clone())?);
-        if left_ty == Ty::Decimal || right_ty == Ty::Decimal {
+        if [&a, &b]
+            .iter()
+            .any(|it| matches!(it, Value::Optional(_) | Value::Tuple(_)))
+        {
+            (a, b) = self.aligned(a, b)?;
+        } else if left_ty == Ty::Decimal || right_ty == Ty::Decimal {
             a = self.converted(a, &Ty::Decimal)?;
             b = self.converted(b, &Ty::Decimal)?;
         } else if let (Value::Integer(_, left), Value::Integer(..), None, false) =
@@ -320,7 +326,7 @@ impl<'a> Interpreter<'a> {
         let numbers: Vec<i64> = match ty {
             Ty::Class(class) => return self.cast_reference(value, *class, span),
             Ty::Text | Ty::Boolean | Ty::Null => return Ok(value),
-            Ty::Decimal => return self.converted(value, ty),
+            Ty::Decimal | Ty::Optional(_) | Ty::Tuple(_) => return self.converted(value, ty),
             _ if value.ty() == Ty::Decimal => {
                 return abandon("casts of decimals are not supported");
             }

@@ -201,6 +201,10 @@ impl Interpreter<'_> {
             Value::Set(values) => Value::Set(all(values)),
             Value::Bag(values) => Value::Bag(all(values)),
             Value::Array(values) => Value::Array(all(values)),
+            Value::Tuple(values) => Value::Tuple(all(values)),
+            Value::Optional(Some(content)) => {
+                Value::Optional(Some(Rc::new(self.copy(content, message))))
+            }
             Value::Map(entries) => {
                 let keys: Vec<Value> = entries.iter().map(|(key, _)| key.clone()).collect();
                 let values: Vec<Value> = entries.iter().map(|(_, value)| value.clone()).collect();

@@ -115,6 +115,9 @@ impl<'a> Interpreter<'a> {
         if let Value::Keyed(server) = value {
             return self.keyed_method(*server, name, arguments);
         }
+        if let Ty::Optional(_) = ty {
+            return self.optional_method(value, ty, name, arguments, span);
+        }
         let mut arguments = arguments.to_vec();
         let takes_keys =
             matches!(name, "contains" | "index_of" | "count" | "get") || name.starts_with("range");

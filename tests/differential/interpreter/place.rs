@@ -7,7 +7,7 @@ use cmsl_parser::ast::{Declarator, Expr, ExprKind};
 
 use super::decimal::Decimal;
 use super::value::{Brackets, Item, Ty, Value};
-use super::{Frame, Interpreter, Step, abandon, collection, number};
+use super::{Frame, Interpreter, Step, abandon, collection, composite, number};
 
 /// An assignable location: a variable or attribute, and a path to a part of its value.
 pub(super) struct Place {
@@ -37,6 +37,7 @@ impl<'a> Interpreter<'a> {
                 let first = self.world.enums[*id].values.first();
                 Value::Enum(*id, first.map_or(0, |(_, number)| *number))
             }
+            Ty::Tuple(of) => Value::Tuple(Rc::new(of.iter().map(|it| self.zero(it)).collect())),
             other => other.zero(),
         }
     }
@@ -87,6 +88,9 @@ impl<'a> Interpreter<'a> {
                     None => abandon("number does not fit its type"),
                 }
             }
+            (_, Ty::Optional(content)) => self.as_optional(value, content),
+            (Value::Tuple(all), Ty::Tuple(of)) => self.as_tuple(all, of),
+            (Value::Tuple(_), Ty::Other) => self.settled(value),
             (Value::Integer(_, n), Ty::Decimal) => Ok(Value::Decimal(Decimal::of(*n))),
             (Value::Double(_), Ty::Decimal) => abandon("unsupported place for a decimal literal"),
             (
@@ -142,6 +146,10 @@ impl<'a> Interpreter<'a> {
         let any = || Rc::new(Ty::Other);
         match &value {
             Value::Written(Brackets::List, all) => self.collected(all, &Ty::List(any())),
+            Value::Tuple(all) => {
+                let all = all.iter().map(|one| self.settled(one.clone()));
+                Ok(Value::Tuple(Rc::new(all.collect::<Step<_>>()?)))
+            }
             Value::Written(Brackets::Set, all) => self.collected(all, &Ty::Set(any())),
             Value::Written(Brackets::Map, all) => self.collected(all, &Ty::Map(any(), any())),
             _ => Ok(value),
@@ -183,13 +191,14 @@ impl<'a> Interpreter<'a> {
             }
             ExprKind::Index { object, index } => {
                 let mut place = self.place(object, frame)?;
+                let ty = composite::indexed(&place.ty, index);
                 let index = self.eval(index, frame)?;
                 let index = match &place.ty {
                     Ty::Map(key, _) => self.converted(index, &key.clone())?,
                     _ => index,
                 };
                 place.steps.push(Part::Index(index));
-                place.ty = place.ty.element();
+                place.ty = ty;
                 return Ok(place);
             }
             _ => return abandon("assignment target is not a variable"),
@@ -257,7 +266,7 @@ impl<'a> Interpreter<'a> {
     /// Evaluates `value[index]`.
     pub(super) fn element(&mut self, value: &Value, index: &Value, span: Span) -> Step<Value> {
         let found = match value {
-            Value::List(all) | Value::Array(all) => collection::at(all, index),
+            Value::List(all) | Value::Array(all) | Value::Tuple(all) => collection::at(all, index),
             Value::Map(all) => {
                 return match collection::get(all, index) {
                     Some(value) => Ok(value),
@@ -330,6 +339,9 @@ impl<'a> Interpreter<'a> {
             }
             (Value::List(all), Part::Index(index), new) => {
                 Value::List(collection::with_index(all, index, new).unwrap_or_default())
+            }
+            (Value::Tuple(all), Part::Index(index), new) => {
+                Value::Tuple(collection::with_index(all, index, new).unwrap_or_default())
             }
             (Value::Array(all), Part::Index(index), new) => {
                 Value::Array(collection::with_index(all, index, new).unwrap_or_default())

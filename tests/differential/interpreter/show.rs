@@ -113,6 +113,9 @@ impl<'a> Interpreter<'a> {
             }
             Value::List(all) | Value::Array(all) => format!("[{}]", parts(all)?),
             Value::Set(all) | Value::Bag(all) => format!("{{{}}}", parts(all)?),
+            Value::Optional(None) => "null".to_owned(),
+            Value::Optional(Some(content)) => self.part_of(content, around)?,
+            Value::Tuple(all) => format!("({})", parts(all)?),
             Value::Map(all) => {
                 let entries = all.iter().map(|(key, value)| {
                     Ok(format!(

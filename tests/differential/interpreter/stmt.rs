@@ -2,8 +2,10 @@
 
 use std::rc::Rc;
 
+use cmsl_parser::Span;
 use cmsl_parser::ast::{
-    BinaryOp, Block, Catch, Expr, ExprKind, For, ForEvery, ForIn, Stmt, StmtKind, Switch, Variables,
+    BinaryOp, Block, Catch, Collection, Expr, ExprKind, For, ForEvery, ForIn, ForUnpack, Stmt,
+    StmtKind, Switch, Variables,
 };
 
 use super::expr::is_constant;
@@ -59,6 +61,10 @@ impl<'a> Interpreter<'a> {
             StmtKind::Block(block) => return self.block(block, frame),
             StmtKind::Atomic(block) => return self.atomically(|it| it.block(block, frame)),
             StmtKind::Variables(variables) => self.variables(variables, frame)?,
+            StmtKind::Unpack { bindings, value } => {
+                let tuple = self.eval(value, frame)?;
+                self.unpack(bindings, &tuple, frame)?;
+            }
             StmtKind::Expr(expr) => self.effect(expr, frame)?,
             StmtKind::Assign {
                 target, op, value, ..
@@ -86,6 +92,7 @@ impl<'a> Interpreter<'a> {
             },
             StmtKind::For(item) => return self.for_loop(item, frame),
             StmtKind::ForIn(item) => return self.for_in(item, frame),
+            StmtKind::ForUnpack(item) => return self.for_unpack(item, frame),
             StmtKind::ForEvery(item) => return self.for_every(item, frame),
             StmtKind::Switch(switch) => return self.switch(switch, frame),
             StmtKind::Break => return Ok(Flow::Break),
@@ -173,6 +180,9 @@ impl<'a> Interpreter<'a> {
         value: &'a Expr,
         frame: &mut Frame<'a>,
     ) -> Step<()> {
+        if let ExprKind::Collection(Collection::Tuple(targets)) = &target.kind {
+            return self.assign_each(targets, value, frame);
+        }
         let place = self.place(target, frame)?;
         let Some(op) = op else {
             let ty = place.ty.clone();
@@ -247,18 +257,7 @@ impl<'a> Interpreter<'a> {
         let ty = self.world.ty(&item.ty, &frame.module);
         let collection = self.eval(&item.collection, frame)?;
         let collection = self.settled(collection)?;
-        let elements: Vec<Value> = match &collection {
-            Value::List(all) | Value::Set(all) | Value::Bag(all) | Value::Array(all) => {
-                (**all).clone()
-            }
-            Value::Map(all) => all.iter().map(|(key, _)| key.clone()).collect(),
-            Value::Text(text) => text.chars().map(Value::Char).collect(),
-            Value::Reference(items) if **items == [Item::Null] => {
-                return Err(self.raise("null_reference", "", item.collection.span));
-            }
-            Value::Reference(items) => items.iter().map(|item| Value::one(*item)).collect(),
-            _ => return abandon("loop over a value that has no elements"),
-        };
+        let elements = self.visited(&collection, item.collection.span)?;
         for (position, element) in elements.into_iter().enumerate() {
             let (outer, element) = (frame.locals.len(), self.converted(element, &ty)?);
             if let (Some((ty, name)), Value::Map(all)) = (&item.value, &collection) {
@@ -271,6 +270,35 @@ impl<'a> Interpreter<'a> {
             turn!(flow?);
         }
         Ok(Flow::Next)
+    }
+
+    fn for_unpack(&mut self, item: &'a ForUnpack, frame: &mut Frame<'a>) -> Step<Flow> {
+        let collection = self.eval(&item.collection, frame)?;
+        let collection = self.settled(collection)?;
+        for tuple in self.visited(&collection, item.collection.span)? {
+            let outer = frame.locals.len();
+            self.unpack(&item.bindings, &tuple, frame)?;
+            let flow = self.body(&item.body, frame);
+            frame.locals.truncate(outer);
+            turn!(flow?);
+        }
+        Ok(Flow::Next)
+    }
+
+    /// Returns the values that a loop over a collection visits.
+    fn visited(&mut self, collection: &Value, span: Span) -> Step<Vec<Value>> {
+        Ok(match collection {
+            Value::List(all) | Value::Set(all) | Value::Bag(all) | Value::Array(all) => {
+                (**all).clone()
+            }
+            Value::Map(all) => all.iter().map(|(key, _)| key.clone()).collect(),
+            Value::Text(text) => text.chars().map(Value::Char).collect(),
+            Value::Reference(items) if **items == [Item::Null] => {
+                return Err(self.raise("null_reference", "", span));
+            }
+            Value::Reference(items) => items.iter().map(|item| Value::one(*item)).collect(),
+            _ => return abandon("loop over a value that has no elements"),
+        })
     }
 
     fn for_every(&mut self, item: &'a ForEvery, frame: &mut Frame<'a>) -> Step<Flow> {

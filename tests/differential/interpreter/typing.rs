@@ -1,12 +1,12 @@
 //! Computes the static types of expressions, which overload resolution and `?:` depend on.
 
-use cmsl_parser::ast::{BinaryOp, Expr, ExprKind, Literal, Path, UnaryOp};
+use cmsl_parser::ast::{BinaryOp, Collection, Expr, ExprKind, Literal, Path, UnaryOp};
 use std::rc::Rc;
 
 use super::expr::is_constant;
 use super::value::{Ty, Width};
 use super::world::Routine;
-use super::{Frame, Interpreter, number};
+use super::{Frame, Interpreter, composite, number};
 
 const INT: Ty = Ty::Integer(Width::Int);
 const UNSIGNED_LONG: Ty = Ty::Integer(Width::UnsignedLong);
@@ -57,7 +57,12 @@ impl<'a> Interpreter<'a> {
                 Ty::Error => Ty::Text,
                 _ => Ty::Other,
             },
-            ExprKind::Index { object, .. } => self.ty_of(object, frame).element(),
+            ExprKind::Index { object, index } => {
+                composite::indexed(&self.ty_of(object, frame), index)
+            }
+            ExprKind::Collection(Collection::Tuple(all)) => {
+                Ty::Tuple(all.iter().map(|it| self.ty_of(it, frame)).collect())
+            }
             ExprKind::New(new) => self.named(&new.class, frame),
             ExprKind::Server(server) => self.named(&server.class, frame),
             ExprKind::Invoke(_) => Ty::Future,
@@ -130,6 +135,16 @@ impl<'a> Interpreter<'a> {
             };
         }
         match (&first, &second) {
+            (Ty::Null, ty) | (ty, Ty::Null)
+                if !matches!(
+                    ty,
+                    Ty::Null | Ty::Other | Ty::Class(_) | Ty::Keyed(_) | Ty::Optional(_)
+                ) =>
+            {
+                Ty::Optional(Rc::new(ty.clone()))
+            }
+            (_, Ty::Optional(_)) => second,
+            (Ty::Optional(_), _) => first,
             (Ty::Null | Ty::Other, _) | (_, Ty::Text | Ty::Decimal) => second,
             (Ty::Class(a), Ty::Class(b)) if self.world.derives(*a, *b) => second,
             _ => first,
@@ -194,7 +209,10 @@ fn of_literal(literal: &Literal, sign: i128) -> Ty {
 
 fn of_value_method(ty: &Ty, name: &str) -> Ty {
     match (ty, name) {
-        (_, "contains" | "starts_with" | "ends_with" | "is_empty" | "is_subset_of")
+        (
+            _,
+            "contains" | "starts_with" | "ends_with" | "is_empty" | "is_subset_of" | "has_value",
+        )
         | (Ty::Char, _) => Ty::Boolean,
         (_, "find" | "index_of" | "last_index_of" | "count") => INT,
         (_, "join") => Ty::Text,
@@ -205,7 +223,7 @@ fn of_value_method(ty: &Ty, name: &str) -> Ty {
         (Ty::Keyed(_), _) => Ty::List(Rc::new(Ty::Text)),
         (Ty::Map(key, _), "keys") => Ty::List(key.clone()),
         (Ty::Map(_, value), "values") => Ty::List(value.clone()),
-        (ty, "get" | "first" | "last" | "pop" | "pop_first") => ty.element(),
+        (ty, "get" | "first" | "last" | "pop" | "pop_first" | "value" | "value_or") => ty.element(),
         _ => ty.clone(),
     }
 }

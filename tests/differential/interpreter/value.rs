@@ -4,8 +4,8 @@ use std::cell::RefCell;
 use std::cmp::Ordering;
 use std::rc::Rc;
 
-use super::Raised;
 use super::decimal::Decimal;
+use super::{Raised, composite};
 
 /// An integer type. The variants are ordered by size.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,6 +70,8 @@ pub enum Ty {
     Bag(Rc<Ty>),
     Map(Rc<Ty>, Rc<Ty>),
     Array(Rc<Ty>),
+    Optional(Rc<Ty>),
+    Tuple(Vec<Ty>),
     Future,
     /// A type that the interpreter does not support: dates, hosts and types of embedded Rust code.
     Other,
@@ -80,7 +82,7 @@ impl Ty {
         matches!(self, Ty::Integer(_) | Ty::Float | Ty::Double)
     }
 
-    /// Returns the element type of a collection, or the value type of a map.
+    /// Returns the element type of a collection, or the value type of a map or an optional.
     pub fn element(&self) -> Ty {
         match self {
             Ty::List(of)
@@ -88,6 +90,7 @@ impl Ty {
             | Ty::Bag(of)
             | Ty::Map(_, of)
             | Ty::Array(of)
+            | Ty::Optional(of)
             | Ty::Keyed(of) => (**of).clone(),
             Ty::Text => Ty::Char,
             other => other.clone(),
@@ -121,6 +124,8 @@ impl Ty {
             Ty::Bag(_) => Value::Bag(Rc::default()),
             Ty::Map(..) => Value::Map(Rc::default()),
             Ty::Array(_) => Value::Array(Rc::default()),
+            Ty::Optional(_) => Value::Optional(None),
+            Ty::Tuple(of) => Value::Tuple(Rc::new(of.iter().map(Ty::zero).collect())),
             Ty::Future => Value::Future(None),
             Ty::Void | Ty::Other => Value::Void,
         }
@@ -180,6 +185,9 @@ pub enum Value {
     Bag(Rc<Vec<Value>>),
     Map(Rc<Vec<(Value, Value)>>),
     Array(Rc<Vec<Value>>),
+    Optional(Option<Rc<Value>>),
+    /// The elements of a literal keep their own types until it is converted.
+    Tuple(Rc<Vec<Value>>),
     Future(Option<Rc<RefCell<Ticket>>>),
 }
 
@@ -241,7 +249,10 @@ impl Value {
             (Value::Keyed(a), Value::Keyed(b)) => a == b,
             (Value::Future(Some(a)), Value::Future(Some(b))) => Rc::ptr_eq(a, b),
             (Value::Error(a, b), Value::Error(c, d)) => a == c && b == d,
-            (Value::List(a), Value::List(b)) | (Value::Array(a), Value::Array(b)) => all(a, b),
+            (Value::List(a), Value::List(b))
+            | (Value::Array(a), Value::Array(b))
+            | (Value::Tuple(a), Value::Tuple(b)) => all(a, b),
+            (Value::Optional(Some(a)), Value::Optional(Some(b))) => a.equals(b),
             (Value::Set(a), Value::Set(b)) | (Value::Bag(a), Value::Bag(b)) => {
                 a.len() == b.len()
                     && a.iter().all(|one| {
@@ -269,6 +280,9 @@ impl Value {
             (Value::Decimal(a), Value::Decimal(b)) => a.order(*b),
             (Value::Text(a), Value::Text(b)) => Some(a.chars().cmp(b.chars())),
             (Value::Enum(_, a), Value::Enum(_, b)) => Some(a.cmp(b)),
+            (Value::Optional(_) | Value::Tuple(_), _) => {
+                composite::order(self, other, Value::order)
+            }
             _ => None,
         }
     }

@@ -360,6 +360,8 @@ impl<'a> SymbolTable<'a> {
                 None => Ty::Other,
             },
             TypeKind::Keyed(class) => Ty::Keyed(of(class)),
+            TypeKind::Optional(content) => Ty::Optional(of(content)),
+            TypeKind::Tuple(all) => Ty::Tuple(all.iter().map(|it| self.ty(it, module)).collect()),
             TypeKind::Error => Ty::Other,
         }
     }

@@ -45,11 +45,7 @@ impl<'a> Builder<'a> {
     fn primary(&mut self, pair: Pair<'a>, parts: &mut Parts<'a>) -> Expr {
         let span = self.span(pair);
         let kind = match pair.rule() {
-            Rule::expr => {
-                let mut inside = self.expr(pair);
-                inside.parenthesised = true;
-                return inside;
-            }
+            Rule::group => return self.group(pair, span),
             Rule::path if primitive(pair.text()).is_some() => {
                 return self.conversion(pair, parts);
             }
@@ -76,6 +72,21 @@ impl<'a> Builder<'a> {
             _ => ExprKind::Error,
         };
         Expr::new(kind, span, 1)
+    }
+
+    /// Builds an expression in parentheses, or a tuple.
+    fn group(&mut self, pair: Pair<'a>, span: Span) -> Expr {
+        let mut parts = pair.parts();
+        let mut first = self.expr(parts.required());
+        if parts.peek().is_none() {
+            first.parenthesised = true;
+            return first;
+        }
+        let mut elements = vec![first];
+        elements.extend(parts.map(|part| self.expr(part)));
+        let height = elements.iter().map(|it| it.height).max();
+        let tuple = ExprKind::Collection(Collection::Tuple(elements));
+        self.node(tuple, span, height.unwrap_or_default())
     }
 
     fn call(&mut self, function: Path, arguments: Pair<'a>) -> Expr {
@@ -148,6 +159,7 @@ impl<'a> Builder<'a> {
         let key = Box::new(self.expr(pair.parts().required()));
         let name = match &name.kind {
             ExprKind::Path(path) => path.single().cloned(),
+            ExprKind::Collection(Collection::Tuple(_)) => return self.comparator(name.span),
             _ => None,
         };
         let Some(name) = name else {
@@ -157,6 +169,14 @@ impl<'a> Builder<'a> {
         };
         let height = key.height;
         self.node(ExprKind::Selector { name, key }, span, height)
+    }
+
+    /// Reports `(a, b) => …` or `(a, b) -> …`, with which other languages sort.
+    fn comparator(&mut self, span: Span) -> Expr {
+        let message = "a list is sorted by keys, not with a function that compares two elements";
+        let help = "write `sort_by (x => x->name)`; negate a number for descending order";
+        self.error(UNEXPECTED, span, message, help);
+        error(span)
     }
 
     fn collection(&mut self, pair: Pair<'a>, span: Span) -> Expr {
@@ -248,6 +268,9 @@ impl<'a> Builder<'a> {
         parts: &mut Parts<'a>,
     ) -> Expr {
         let arrow = pair.text().starts_with('-');
+        if arrow && matches!(object.kind, ExprKind::Collection(Collection::Tuple(_))) {
+            return self.comparator(object.span);
+        }
         let access = if arrow {
             MemberAccess::Arrow
         } else {

@@ -3,8 +3,9 @@
 use super::{Builder, Pair, Parts};
 use crate::Span;
 use crate::ast::{
-    BinaryOp, Block, Bound, Catch, Declarator, Expr, ExprKind, For, ForEvery, ForIn, IfArm, Stmt,
-    StmtKind, Switch, SwitchLabel, SwitchSection, Type, TypeKind, Variables,
+    BinaryOp, Bindings, Block, Bound, Catch, Declarator, Expr, ExprKind, For, ForEvery, ForIn,
+    ForUnpack, IfArm, Stmt, StmtKind, Switch, SwitchLabel, SwitchSection, Type, TypeKind,
+    Variables,
 };
 use crate::diagnostic::{ASSIGNMENT_VALUE, Diagnostic, FOR_EVERY_FORM, UNEXPECTED};
 use crate::parse::grammar::Rule;
@@ -21,6 +22,12 @@ impl<'a> Builder<'a> {
         let kind = match rule {
             Rule::block => StmtKind::Block(self.block(pair)),
             Rule::variables => StmtKind::Variables(self.variables(pair)),
+            Rule::unpack => {
+                let mut parts = pair.parts();
+                let bindings = self.bindings(parts.required());
+                let value = self.next_expr(&mut parts);
+                StmtKind::Unpack { bindings, value }
+            }
             Rule::plain => return self.plain(pair, span),
             Rule::simple => return self.simple(pair),
             Rule::accept_statement => return self.accept_statement(pair),
@@ -299,8 +306,24 @@ impl<'a> Builder<'a> {
         }
     }
 
+    fn bindings(&mut self, pair: Pair<'a>) -> Bindings {
+        let (mut parts, mut variables) = (pair.parts(), Vec::new());
+        while let Some(ty) = parts.next() {
+            variables.push((self.ty(ty), self.name(parts.required())));
+        }
+        let span = self.span(pair);
+        Bindings { variables, span }
+    }
+
     fn for_in(&mut self, pair: Pair<'a>) -> StmtKind {
         let mut parts = pair.parts();
+        if let Some(bindings) = parts.optional(Rule::bindings) {
+            return StmtKind::ForUnpack(Box::new(ForUnpack {
+                bindings: self.bindings(bindings),
+                collection: self.next_expr(&mut parts),
+                body: self.next_stmt(&mut parts),
+            }));
+        }
         let ty = parts.required();
         let ty = self.ty(ty);
         let name = parts.required();

@@ -66,15 +66,19 @@ impl<'a> Builder<'a> {
             } else {
                 self.ty(part)
             };
-            types.push(Box::new(ty));
+            types.push(ty);
         }
         let count = types.len();
-        let mut types = types.into_iter();
+        if word == "tuple" && count > 1 {
+            return TypeKind::Tuple(types);
+        }
+        let mut types = types.into_iter().map(Box::new);
         match (word, types.next(), types.next()) {
             ("set", Some(element), None) => TypeKind::Set(element),
             ("bag", Some(element), None) => TypeKind::Bag(element),
             ("list", Some(element), None) => TypeKind::List(element),
             ("keyed", Some(class), None) => TypeKind::Keyed(class),
+            ("optional", Some(content), None) => TypeKind::Optional(content),
             ("future", Some(reply), None) => TypeKind::Future(Some(reply)),
             ("map", Some(key), Some(value)) if count == 2 => TypeKind::Map(key, value),
             _ => {
@@ -94,6 +98,8 @@ fn form(word: &str) -> &'static str {
         "list" => "`list<T>`, where T is the element type",
         "map" => "`map<K, V>`, where K is the key type and V is the value type",
         "keyed" => "`keyed<C>`, where C is a server class",
+        "optional" => "`optional<T>`, where T is the type of the value",
+        "tuple" => "`tuple<A, B>`, with the types of at least two elements",
         _ => "`future<T>`, where T is the reply type, or plain `future`",
     }
 }

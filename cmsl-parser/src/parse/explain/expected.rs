@@ -109,7 +109,8 @@ impl Expected {
             let is_next = |token: &String| self.has(";") && BEGINNINGS.contains(&token.as_str());
             let is_word = |token: &String| {
                 let is_lower = token.bytes().all(|byte| byte.is_ascii_lowercase());
-                token.len() > 1 && is_lower && !is_next(token) && token != "keyed"
+                let is_rare = matches!(token.as_str(), "keyed" | "optional" | "tuple");
+                token.len() > 1 && is_lower && !is_next(token) && !is_rare
             };
             words.extend(
                 self.tokens

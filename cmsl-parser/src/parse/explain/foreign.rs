@@ -190,10 +190,6 @@ fn of_statement(region: &Region<'_>, place: &ErrorSite<'_>) -> Advice {
             "a timer calls a method, and cannot run a block",
             "move the block into a private method, and write `after (30.0) method (arguments);`",
         ),
-        "," if piece.contains("sort") && compares(rest) => (
-            "a list is sorted by keys, not with a function that compares two elements",
-            "write `sort_by (x => x->name)`; negate a number for descending order",
-        ),
         "=>" => (
             "anonymous functions are not supported",
             "use a loop or a named function",
@@ -258,7 +254,7 @@ fn of_declaration(region: &Region<'_>, place: &ErrorSite<'_>, expected: &Expecte
         }
         "<" if place.first == "class" => (
             "a class cannot have type parameters",
-            "write one class for each element type; only `list`, `set`, `bag` and `map` are generic",
+            "write one class for each element type; only predefined types such as `list` are generic",
         ),
         "[" if rest.starts_with("[]") => (
             "`[]` cannot be part of a type",
@@ -283,18 +279,6 @@ fn split_at_error<'a>(region: &Region<'a>, place: &ErrorSite<'_>) -> (&'a str, &
     let rest = region.text.get(place.at..).unwrap_or_default();
     let piece = region.text.get(region.start..place.at).unwrap_or_default();
     (rest, piece)
-}
-
-/// Whether `rest` is the end of `(a, b) => …`, from the comma on.
-fn compares(rest: &str) -> bool {
-    let parameters = rest
-        .split_once(')')
-        .filter(|(last, _)| !last.contains([';', '(']));
-    parameters.is_some_and(|(_, after)| {
-        ["=>", "->"]
-            .iter()
-            .any(|it| after.trim_start().starts_with(it))
-    })
 }
 
 /// Whether the region is inside a class or function.

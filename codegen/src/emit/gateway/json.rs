@@ -98,11 +98,21 @@ impl<T: AsRef<str>> From<T> for Json {
 
 /// Whether the values of a type can be written as text, in the key of a map or in a query.
 pub(super) fn is_scalar(program: &Program, ty: Type) -> bool {
-    program.types.element(ty).is_none()
+    program.types.parts(ty).is_empty()
         && !matches!(
             ty,
             Type::Class(_) | Type::Keyed(_) | Type::Error | Type::Blob
         )
+}
+
+/// Returns the type of the text that a query has for a parameter, if it can have one. An optional is
+/// `null` if the query omits it.
+pub(super) fn in_query(program: &Program, ty: Type) -> Option<Type> {
+    let content = match ty {
+        Type::Optional(id) => program.types.at(id),
+        _ => ty,
+    };
+    is_scalar(program, content).then_some(content)
 }
 
 /// Returns the JSON form of a folded default value, unless it can be computed only at run time.
@@ -128,6 +138,9 @@ pub(super) fn constant(program: &Program, value: &Expr) -> Option<Json> {
             Literal::Null => Json::word("null"),
             Literal::Ok => object!("code" => Json::word(0), "message" => ""),
         },
+        (ExprKind::Convert(_, inner), Type::Optional(id)) if inner.ty == program.types.at(id) => {
+            constant(program, inner)?
+        }
         (ExprKind::Convert(_, inner), Type::Decimal) if inner.ty.is_integer() => {
             text(inner)?.into()
         }

@@ -221,7 +221,8 @@ impl Document<'_> {
             .with("requestBody", body);
         let get = operation.allows_get.then(|| {
             let query = operation.parameters.iter().map(|(name, ty, default)| {
-                let schema = self.schemas.of(*ty, Use::Result);
+                let ty = super::json::in_query(self.program, *ty).unwrap_or(*ty);
+                let schema = self.schemas.of(ty, Use::Result);
                 object!("name" => name, "in" => "query", "required" => Json::word(default.is_none()), "schema" => schema)
             });
             let query = parameters.into_iter().chain(query).collect();

@@ -211,6 +211,13 @@ impl<'a> Schemas<'a> {
             Type::Set(id) | Type::Bag(id) | Type::List(id) | Type::Array(id) => {
                 object!("type" => "array", "items" => self.of(program.types.at(id), place))
             }
+            Type::Optional(id) => any_of([self.of(program.types.at(id), place), typed("null")]),
+            Type::Tuple(id) => {
+                let elements = program.types.tuple(id);
+                let schemas = Json::array(elements.iter().map(|it| self.of(*it, place)));
+                let length = || Json::word(elements.len());
+                object!("type" => "array", "prefixItems" => schemas, "minItems" => length(), "maxItems" => length())
+            }
             _ => typed("null"),
         }
     }

@@ -60,6 +60,9 @@ impl Service<'_> {
             Type::Blob | Type::Keyed(_) => true,
             Type::List(id) => self.is_passed(at(id)),
             Type::Map(key, value) => self.emitter.is_plain_key(key) && self.is_passed(at(value)),
+            Type::Optional(_) | Type::Tuple(_) => {
+                (self.program.types.parts(ty).into_iter()).all(|it| self.is_passed(it))
+            }
             _ => self.emitter.is_plain(ty),
         }
     }
@@ -292,6 +295,9 @@ impl Service<'_> {
             let (ty, passed, borrow) = match local.ty {
                 Type::String => (quote!(impl std::convert::AsRef<str>), quote!(&#name), ""),
                 Type::Bytes => (quote!(impl std::convert::AsRef<[u8]>), quote!(&#name), ""),
+                Type::Optional(id) if self.program.types.at(id) == Type::String => {
+                    (quote!(Option<&str>), quote!(&#name), "")
+                }
                 Type::Blob | Type::Keyed(_) => (quote!(&#owned), quote!(#name), "&"),
                 Type::List(id) | Type::Bag(id) => {
                     let item = self.owned(self.program.types.at(id));

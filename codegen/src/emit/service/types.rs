@@ -7,9 +7,12 @@ use proc_macro2::TokenStream;
 use quote::quote;
 
 use super::{Derives, Service};
-use crate::emit::external::elsewhere;
+use crate::emit::external::{composite, elsewhere};
 use crate::emit::literal::documentation;
 use crate::ir::{ClassId, ClassKind, FieldId, Type};
+
+/// The type that selects serde's own form.
+const SAME: &str = "generated::api::Same";
 
 impl Service<'_> {
     /// Returns the owned Rust type, which is used for results and for the elements of collections.
@@ -31,6 +34,7 @@ impl Service<'_> {
                 let name = &self.classes[id.index()];
                 quote!(embed::Keyed<#name>)
             }
+            Type::Optional(_) | Type::Tuple(_) => composite(self.program, ty, |it| self.owned(it)),
             Type::Array(_) => self.emitter.data_type(ty),
             _ => crate::emit::external::collection(ty, inner)
                 .unwrap_or_else(|| self.emitter.data_type(ty)),
@@ -54,7 +58,7 @@ impl Service<'_> {
     /// Adds the classes of the objects that values of these types can contain.
     pub(super) fn add_passed(&self, mut open: Vec<Type>, passed: &mut BTreeSet<ClassId>) {
         while let Some(ty) = open.pop() {
-            open.extend(self.program.types.element(ty));
+            open.extend(self.emitter.copied_parts(ty));
             if let Type::Class(id) = ty
                 && self.program.class(id).kind == ClassKind::Ordinary
                 && passed.insert(id)
@@ -81,11 +85,23 @@ impl Service<'_> {
             Type::Map(key, value) => match (inner(key), inner(value)) {
                 (None, None) => return None,
                 (key, value) => {
-                    let [key, value] =
-                        [key, value].map(|it| it.unwrap_or("generated::api::Same".to_owned()));
+                    let [key, value] = [key, value].map(|it| it.unwrap_or(SAME.to_owned()));
                     format!("Entries<{key}, {value}>")
                 }
             },
+            Type::Optional(id) => return Some(format!("Option<{}>", inner(id)?)),
+            Type::Tuple(id) => {
+                let forms = Vec::from_iter(
+                    self.program
+                        .types
+                        .tuple(id)
+                        .iter()
+                        .map(|it| self.api_form(*it)),
+                );
+                let is_needed = forms.iter().any(Option::is_some);
+                let forms = Vec::from_iter(forms.iter().map(|it| it.as_deref().unwrap_or(SAME)));
+                return is_needed.then(|| format!("({})", forms.join(", ")));
+            }
             Type::Timestamp => "Timestamp".to_owned(),
             Type::Date => "Date".to_owned(),
             Type::Time => "Time".to_owned(),
@@ -116,10 +132,8 @@ impl Service<'_> {
                 Type::Class(_) => quote!(#docs pub #name: Option<Box<#ty>>,),
                 _ => quote!(#docs pub #name: #ty,),
             });
-            zeros.push(match field.ty {
-                Type::Timestamp => quote!(#name: std::time::UNIX_EPOCH),
-                _ => quote!(#name: Default::default()),
-            });
+            let zero = self.zero(field.ty);
+            zeros.push(quote!(#name: #zero));
         }
         let (derives, copied) = (self.emitter.derives.attribute(), self.copied(id));
         quote! {
@@ -135,6 +149,18 @@ impl Service<'_> {
             }
 
             #copied
+        }
+    }
+
+    /// Returns the default value of a field.
+    fn zero(&self, ty: Type) -> TokenStream {
+        match ty {
+            Type::Timestamp => quote!(std::time::UNIX_EPOCH),
+            Type::Tuple(id) => {
+                let elements = self.program.types.tuple(id).iter().map(|it| self.zero(*it));
+                quote!((#(#elements),*))
+            }
+            _ => quote!(Default::default()),
         }
     }
 

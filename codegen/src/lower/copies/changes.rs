@@ -105,6 +105,7 @@ fn is_stored(expr: &Expr) -> bool {
             | ExprKind::Global(_)
             | ExprKind::Index(..)
             | ExprKind::MapGet(..)
+            | ExprKind::Element(..)
             | ExprKind::Builtin(Builtin::Lookup(_), _)
     )
 }

@@ -63,7 +63,7 @@ pub(super) fn futile(copies: &Copies<'_>) -> Vec<(Copier, Diagnostic)> {
         let message = "this object is a copy, so it never matches a stored one";
         let warning = Diagnostic::new(servers::COPY_AS_KEY, span, message)
             .note("objects are compared by identity")
-            .help("use a key that is compared by value, such as a number or a string");
+            .help("use a key that is compared by value: a number, a string, or a tuple such as `tuple<int, int>`");
         Some(match copied == span {
             true => (copier, warning),
             false => (
@@ -79,7 +79,9 @@ pub(super) fn futile(copies: &Copies<'_>) -> Vec<(Copier, Diagnostic)> {
 fn is_attribute(collection: &Expr) -> bool {
     match &collection.kind {
         ExprKind::Field(object, _) => matches!(object.kind, ExprKind::This) || is_attribute(object),
-        ExprKind::Index(whole, _) | ExprKind::MapGet(whole, _) => is_attribute(whole),
+        ExprKind::Index(whole, _) | ExprKind::MapGet(whole, _) | ExprKind::Element(whole, _) => {
+            is_attribute(whole)
+        }
         ExprKind::Global(_) => true,
         _ => false,
     }
@@ -99,7 +101,10 @@ fn keys_of(place: &Place) -> impl Iterator<Item = &Expr> {
     let steps = place.steps.iter().filter(|_| is_stored(place));
     steps.filter_map(|step| match &step.kind {
         StepKind::Key(key) => Some(key),
-        StepKind::Index(_) | StepKind::ErrorCode | StepKind::ErrorMessage => None,
+        StepKind::Index(_)
+        | StepKind::ErrorCode
+        | StepKind::ErrorMessage
+        | StepKind::Element(_) => None,
     })
 }
 
