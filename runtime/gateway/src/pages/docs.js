@@ -17,6 +17,7 @@ import { authorization, byId, element, load } from "./page.js";
  * @property {number} [minLength]
  * @property {Schema[]} [anyOf]
  * @property {Schema} [items]
+ * @property {Schema[]} [prefixItems]
  * @property {Record<string, Schema>} [properties]
  * @property {Schema | false} [additionalProperties]
  *
@@ -76,6 +77,7 @@ function sample(given, enclosing = []) {
   if (first) return sample(first, enclosing);
   if (known !== undefined) return known;
   if (schema.format?.startsWith("date")) return new Date().toISOString().slice(0, schema.format === "date" ? 10 : 24);
+  if (schema.prefixItems) return schema.prefixItems.map((it) => sample(it, enclosing));
   if (schema.items) return Array(schema.minItems ?? 0).fill(sample(schema.items, enclosing));
   if (schema.type === "object") {
     // Arguments with a default value are left out.
@@ -98,6 +100,7 @@ function notation(schema, named) {
     return nameOf(schema);
   }
   if (schema.anyOf) return schema.anyOf.map((it) => notation(it, named)).join(" | ");
+  if (schema.prefixItems) return `[${schema.prefixItems.map((it) => notation(it, named)).join(", ")}]`;
   if (schema.items) return `Array<${notation(schema.items, named)}>`;
   if (schema.additionalProperties) return `Record<string, ${notation(schema.additionalProperties, named)}>`;
   if (schema.properties) {
