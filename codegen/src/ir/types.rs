@@ -248,7 +248,16 @@ impl Types {
 
     /// Returns the maximum nesting depth of all interned types.
     pub(crate) fn depth_max(&self) -> usize {
-        self.depths.iter().copied().max().unwrap_or_default()
+        let tuples = self
+            .tuple_ids
+            .values()
+            .map(|id| self.depth(Type::Tuple(*id)));
+        self.depths
+            .iter()
+            .copied()
+            .chain(tuples)
+            .max()
+            .unwrap_or_default()
     }
 
     /// Fills in a placeholder allocated by [`Types::unknown`].

@@ -620,7 +620,7 @@ fn edit_of_a_tuple_has_only_the_changed_part() {
     let mut value = (7, Some(List::from_iter(0..1000_i64)));
     let edit = edit_of(&mut value, |it| it.1.as_mut().unwrap().append(5));
     assert!(edit.len() < 24, "{edit:?}");
-    assert_eq!(edit_of(&mut value, |it| it.0 = 7), []);
+    assert!(edit_of(&mut value, |it| it.0 = 7).is_empty());
 }
 
 #[test]
