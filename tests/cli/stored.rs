@@ -173,6 +173,48 @@ fn incompatible_edit_is_an_error_at_its_location() {
 }
 
 #[test]
+fn only_the_parts_of_optionals_and_tuples_can_be_widened() {
+    let folder = tempfile::tempdir().unwrap();
+    let stored = "optional<tuple<int, level {low, high}, thing>!>!";
+    let schema = SCHEMA.replace("set<level {low, high}>", stored);
+    let checked = |ty| {
+        check(
+            folder.path(),
+            &FORMER.replace("set<level>", ty),
+            &schema,
+            &[],
+        )
+    };
+    for ty in [
+        "optional<tuple<int, level, thing>>",
+        "optional<tuple<long, level, thing>>",
+    ] {
+        assert_eq!(checked(ty).expect_status(0).stderr, "");
+    }
+    for ty in [
+        "optional<tuple<short, level, thing>>",
+        "optional<tuple<int, level, thing, int>>",
+        "tuple<int, level, thing>",
+    ] {
+        let said = checked(ty).expect_status(1).stderr;
+        let expected = "error[E0802]: class `wallet` was stored with `optional<tuple<int, level {low, high}, thing>> met`";
+        assert!(said.contains(expected), "{said}");
+    }
+    let text = FORMER.replace("set<level>", "optional<tuple<int, level, thing>>");
+    let said = check(
+        folder.path(),
+        &text.replace("low, high", "high"),
+        &schema,
+        &[],
+    );
+    let said = said.expect_status(1).stderr;
+    assert!(
+        said.contains("may have stored the value `low` in `met`"),
+        "{said}"
+    );
+}
+
+#[test]
 fn renamed_class_is_an_error_at_its_new_name() {
     let folder = tempfile::tempdir().unwrap();
     let text = FORMER.replace("thing", "item");

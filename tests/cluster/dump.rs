@@ -1,6 +1,6 @@
 //! `kernel dump` and `kernel load`, mostly with the program `dump.cmsl`.
 
-use crate::compiled::{CompiledCluster, ORIGINAL, output_of, released};
+use crate::compiled::{CompiledCluster, ORIGINAL, built, output_of, released};
 use cmsl_harness::{Process, until};
 use cmsl_runtime::call::directory::{DirectoryCall, Model};
 use cmsl_runtime::call::load::{LOAD, LoadStep, begin_call};
@@ -176,6 +176,44 @@ fn servers_that_refer_to_each_other_move_to_another_cluster() {
     let keys = lines(&new.dump("carts"));
     assert_eq!(keys[1]["partitions"], 5);
     assert_eq!(keys.iter().filter(|it| it["key"].is_string()).count(), 12);
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn optionals_and_tuples_are_dumped_loaded_and_widened() {
+    let source = include_str!("composites.cmsl");
+    let shown = |history: &str| {
+        let start = r#"0 null {(-1, high): "a", (2, low): null} (note { text = "kept" }, [1])"#;
+        format!("{start} {history}")
+    };
+    let mut old = Site::of(&built("composites", source), 3);
+    assert_eq!(
+        old.says("create"),
+        shown("(-1, [1, 2, 3, 4, 5, 6, 7, 8, -1])")
+    );
+    let dump = old.dump("table");
+    for part in [
+        r#""limit":0,"unset":null,"rows":[{"key":[-1,"high"],"value":"a"},{"key":[2,"low"],"value":null}]"#,
+        r#""last":[{"@ref":2},[1]]"#,
+        r#"[[-1,"high"],null]"#,
+    ] {
+        assert!(dump.contains(part), "{part} is not in {dump}");
+    }
+
+    let new = Site::of(&old.1, 3);
+    let why = new.refusal(replaced(&dump, r#"[2,"low"]"#, "[2]"), "");
+    assert!(
+        why.contains(".attributes.rows[1].key: expected an array of length 2"),
+        "{why}"
+    );
+    let _ = new.load(&dump, "--start-timers").expect_status(0);
+    assert_eq!(contents(&new.dump("table")), contents(&dump));
+    let extended = shown("(-2, [1, 2, 3, 4, 5, 6, 7, 8, -1, -2])");
+    assert_eq!(new.says("extend"), extended);
+
+    old.1 = built("composites-wide", &source.replace("short", "long"));
+    old.0.restart_all(&old.1);
+    assert_eq!(old.says("extend"), extended);
 }
 
 #[test]

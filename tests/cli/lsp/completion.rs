@@ -36,6 +36,15 @@ fn completion_offers_members_in_an_unfinished_statement() {
             .proposals(&uri, "first ().|\n")
             .contains(&"split".to_owned())
     );
+    let declared = "tuple<int, optional<string>> pair = (1, null); println (\"{}\", pair[1]";
+    client.replace(&uri, &unfinished(&format!("{declared}.")));
+    assert_eq!(
+        client.proposals(&uri, "pair[1].|\n"),
+        ["has_value", "value", "value_or"]
+    );
+    client.replace(&uri, &unfinished(&format!("{declared}.value ().")));
+    let proposals = client.proposals(&uri, "value ().|\n");
+    assert!(proposals.contains(&"split".to_owned()), "{proposals:?}");
     client.shut_down();
 }
 

@@ -22,6 +22,7 @@ fn main() {
         numbers_and_texts(&echo).await;
         collections(&echo).await;
         objects(&echo).await;
+        optionals_and_tuples(&echo).await;
         servers(&cluster, &echo).await;
         failures(&cluster, &echo).await;
         several_calls_run_at_once(&cluster).await;
@@ -60,6 +61,21 @@ async fn collections(echo: &EchoClient) {
     let sets = BTreeSet::from(["x".to_owned(), "y".to_owned()]);
     same(echo.sets(sets.clone()).await, sets);
     same(echo.bags(vec![3, 1, 3]).await, vec![1, 3, 3]);
+}
+
+async fn optionals_and_tuples(echo: &EchoClient) {
+    for text in [None, Some(String::new())] {
+        same(echo.maybe(text.clone()).await, text);
+    }
+    let pair = Some((Colour::Blue, vec![1, 2]));
+    same(echo.pair(pair.clone()).await, pair);
+    let table = BTreeMap::from([
+        ((1, "a".to_owned()), None),
+        ((1, "b".to_owned()), Some(0.5)),
+    ]);
+    same(echo.table(table.clone()).await, table);
+    let one = Some(Box::new(item("one")));
+    same(echo.swapped((one.clone(), None)).await, (None, one));
 }
 
 fn item(name: &str) -> Item {
@@ -120,7 +136,7 @@ async fn failures(cluster: &Cluster, echo: &EchoClient) {
     assert_eq!(raised.class, "exception");
     assert_eq!(raised.message, "on purpose");
     assert!(
-        raised.position.starts_with("tests/values.cmsl:79:"),
+        raised.position.starts_with("tests/values.cmsl:84:"),
         "{raised}"
     );
     assert_eq!(echo.local().await.unwrap_err().class, "bad_cast");

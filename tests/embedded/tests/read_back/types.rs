@@ -2,7 +2,7 @@
 
 /// A type, two of its values, and the marks of the positions in which the language allows it: `b` for
 /// bags, `k` for keys, and `t` for the arguments of timers.
-const TYPES: [[&str; 4]; 29] = [
+const TYPES: [[&str; 4]; 33] = [
     ["boolean", "true", "false", "bkt"],
     ["char", "'é'", "'a'", "bkt"],
     ["octet", "255", "1", "bkt"],
@@ -40,6 +40,25 @@ const TYPES: [[&str; 4]; 29] = [
     ["exception", "new exception (\"a\")", "new failure", "bk"],
     ["printer", "peer", "new printer", "bkt"],
     ["collector", "this", "null", "bkt"],
+    ["optional<int>", "0", "-1", "bkt"],
+    [
+        "optional<list<receipt>>",
+        "[]",
+        "[new receipt (\"a\")]",
+        "b",
+    ],
+    [
+        "tuple<colour, string>",
+        "(blue, \"a\")",
+        "(blue, \"ab\")",
+        "bkt",
+    ],
+    [
+        "tuple<receipt, optional<decimal>>",
+        "(new receipt (\"a\"), 2.5)",
+        "(null, 2.50)",
+        "bk",
+    ],
     ["device", "null", "null", ""],
     [
         "future<receipt>",

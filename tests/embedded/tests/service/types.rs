@@ -74,6 +74,40 @@ async fn times_convert_to_rust_types_or_raise_an_exception() {
 }
 
 #[tokio::test]
+async fn optionals_and_tuples_round_trip() {
+    let cluster = values::testing::cluster(1).await;
+    let echo = EchoClient::create(&cluster, "hello").await.unwrap();
+    assert_eq!(echo.maybe(Some("")).await, Ok(Some(String::new())));
+    assert_eq!(echo.maybe(None).await, Ok(None));
+    let pair = Some((Colour::Blue, vec![1, 2]));
+    assert_eq!(echo.pair(pair.clone()).await, Ok(pair));
+    let table = BTreeMap::from([
+        ((1, "a".to_owned()), None),
+        ((1, "b".to_owned()), Some(0.5)),
+    ]);
+    assert_eq!(echo.table(&table).await, Ok(table));
+    let one = Some(Box::new(Item {
+        name: "one".to_owned(),
+        ..Item::default()
+    }));
+    assert_eq!(echo.swapped((one.clone(), None)).await, Ok((None, one)));
+}
+
+#[tokio::test]
+async fn times_in_optionals_and_tuples_are_text_in_json() {
+    let cluster = work::testing::cluster(1).await;
+    let office = OfficeClient::create(&cluster).await.unwrap();
+    let given = json!({"paid": null, "last": [2, "1970-01-01T00:00:01Z"]});
+    let reminder: work::Reminder = serde_json::from_value(given).unwrap();
+    let reminder = office.paid(&reminder).await.unwrap();
+    assert_eq!(
+        serde_json::to_value(reminder).unwrap(),
+        json!({"paid": "1970-01-01", "last": [2, "1970-01-01T00:00:01Z"]})
+    );
+    assert_eq!(work::Reminder::default().last, (0, UNIX_EPOCH));
+}
+
+#[tokio::test]
 async fn collections_objects_and_servers_round_trip() {
     let cluster = values::testing::cluster(1).await;
     let echo = EchoClient::create(&cluster, "hello").await.unwrap();

@@ -34,6 +34,11 @@ fn extreme_values_come_back_unchanged() {
         ["of_server", {"@class": "farm::savings", "name": "<img src=x onerror=alert(1)> ü/&"}],
         ["of_server", null],
         ["of_blob", null],
+        ["of_composites", {"count": "0", "data": "", "triple": ["high", "null", {"@class": "square", "label": "s", "side": 2}],
+            "by_pair": [{"key": [1, "low"], "value": null}, {"key": [1, "high"], "value": "NaN"}],
+            "by_choice": [{"key": null, "value": 1}, {"key": 0, "value": 2}]}],
+        ["of_pair", ["high", "-1"]],
+        ["of_pair", null],
     ]);
     for case in cases.as_array().unwrap() {
         assert_eq!(echo(&zoo, case[0].as_str().unwrap(), &case[1]), case[1]);
@@ -49,6 +54,45 @@ fn extreme_values_come_back_unchanged() {
     assert_eq!(
         echo(&zoo, "of_containers", &json!({}))["triple"],
         json!([0, 0, 0])
+    );
+}
+
+#[test]
+fn omitted_optionals_are_null_and_tuples_are_described_by_position() {
+    let zoo = Zoo::start();
+    assert_eq!(
+        echo(&zoo, "of_composites", &json!({})),
+        json!({"count": null, "data": null, "triple": ["low", null, null], "by_pair": [], "by_choice": []})
+    );
+    let posted = |json| zoo.post("echo/main/choices", json).send().result();
+    assert_eq!(posted(json!({})), "null 5");
+    assert_eq!(posted(json!({"rank": "high", "count": null})), "high null");
+    let got = |query| {
+        zoo.get(&format!("echo/main/choices{query}"))
+            .send()
+            .result()
+    };
+    assert_eq!([got(""), got("?rank=low&count=-1")], ["null 5", "low -1"]);
+
+    let document = zoo.get("openapi.json").send().result();
+    let level = json!({"$ref": "#/components/schemas/level"});
+    let rank = &document["paths"]["/echo/{server}/choices"]["get"]["parameters"];
+    let rank = rank
+        .as_array()
+        .unwrap()
+        .iter()
+        .find(|it| it["name"] == "rank")
+        .unwrap();
+    assert_eq!(
+        (&rank["required"], &rank["schema"]),
+        (&json!(false), &level)
+    );
+    let triple = &document["components"]["schemas"]["composites"]["properties"]["triple"];
+    assert_eq!([&triple["minItems"], &triple["maxItems"]], [3, 3]);
+    assert_eq!(triple["prefixItems"][0], level);
+    assert_eq!(
+        triple["prefixItems"][1],
+        json!({"anyOf": [{"type": "string"}, {"type": "null"}]})
     );
 }
 
@@ -116,6 +160,10 @@ fn invalid_arguments_are_refused_with_a_pointer() {
         ["of_containers", {"triple": [1]}, "/triple", "length 3"],
         ["of_containers", {"by_number": {"x": []}}, "/by_number/x", "a key that is an integer"],
         ["of_containers", {"by_number": {"1": ["low", 2]}}, "/by_number/1/1", "found the number 2"],
+        ["of_composites", {"count": true}, "/count", "found true"],
+        ["of_composites", {"triple": ["low", null]}, "/triple", "an array of length 3"],
+        ["of_composites", {"triple": null}, "/triple", "an array of length 3"],
+        ["of_pair", ["mid", "1"], "/0", "[\"low\", \"high\"]"],
         ["of_shapes", [{"@class": "team"}], "/0/@class", "\"circle\""],
         ["of_shapes", [{"radius": 1}], "/0/radius", "unknown member"],
         ["of_team", {"players": [{"plays_for": {}}]}, "/players/0/plays_for", "inverse"],
