@@ -186,7 +186,7 @@ fn optionals_and_tuples_are_dumped_loaded_and_widened() {
         let start = r#"0 null {(-1, high): "a", (2, low): null} (note { text = "kept" }, [1])"#;
         format!("{start} {history}")
     };
-    let mut old = Site::of(&built("composites", source), 3);
+    let mut old = Site::of(&built("composites.cmsl", source), 3);
     assert_eq!(
         old.says("create"),
         shown("(-1, [1, 2, 3, 4, 5, 6, 7, 8, -1])")
@@ -195,7 +195,7 @@ fn optionals_and_tuples_are_dumped_loaded_and_widened() {
     for part in [
         r#""limit":0,"unset":null,"rows":[{"key":[-1,"high"],"value":"a"},{"key":[2,"low"],"value":null}]"#,
         r#""last":[{"@ref":2},[1]]"#,
-        r#"[[-1,"high"],null]"#,
+        r#""arguments":{"key":[-1,"high"],"reason":null}"#,
     ] {
         assert!(dump.contains(part), "{part} is not in {dump}");
     }
@@ -211,8 +211,9 @@ fn optionals_and_tuples_are_dumped_loaded_and_widened() {
     let extended = shown("(-2, [1, 2, 3, 4, 5, 6, 7, 8, -1, -2])");
     assert_eq!(new.says("extend"), extended);
 
-    old.1 = built("composites-wide", &source.replace("short", "long"));
-    old.0.restart_all(&old.1);
+    old.1 = built("wider/composites.cmsl", &source.replace("short", "long"));
+    old.0.kill_all();
+    old.start();
     assert_eq!(old.says("extend"), extended);
 }
 
