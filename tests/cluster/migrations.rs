@@ -240,7 +240,7 @@ fn classes_migrate_in_the_order_of_their_writes() {
     let _ = shop.kernel(&THIRD, "verify").expect_status(0);
     shop.upgrade(&THIRD);
     assert_eq!(
-        shop.says("inspect"),
+        shop.says("review"),
         "1024 file { size = 1024 } [row { amount = 1, number = 7, label = \"#7\" }] 10000000 4.5"
     );
     // The stored argument of the constructor has not been migrated.

@@ -162,10 +162,11 @@ impl Replica {
             }
             position.task = None;
             // A migration may have removed objects because they are invalid.
-            let objects = has_invariants
-                .then(|| reachable(self.heap()))
-                .unwrap_or_default();
-            (objects.iter()).try_for_each(|(object, _)| self.check_migrated(*object))?;
+            if has_invariants {
+                for (object, _) in reachable(self.heap()) {
+                    self.check_migrated(object)?;
+                }
+            }
         }
         Ok(())
     }
