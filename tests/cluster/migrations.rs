@@ -200,6 +200,11 @@ fn failed_migration_keeps_the_state_for_the_previous_or_a_corrected_program() {
     until("two failures in the status", || {
         (shop.kernel(&SECOND, "status").stdout.matches(why).count() == 2).then_some(())
     });
+    let dumped = shop.kernel(&SECOND, "dump executive").expect_status(0);
+    assert!(dumped.stderr.contains(why), "{}", dumped.stderr);
+    for old in ["shop (before a migration)", "\"owner\":\"Ada\""] {
+        assert!(dumped.stdout.contains(old), "{}", dumped.stdout);
+    }
     // The snapshots must keep the old attributes.
     let _ = shop.kernel(&SECOND, "compact").expect_status(0);
     shop.upgrade(&THIRD);

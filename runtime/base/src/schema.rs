@@ -170,7 +170,7 @@ impl Misfit {
             ),
             Self::Gone { name, .. } => format!(
                 "write `was {name}` after the attribute that holds these values now, or `drop \
-                 {name};` in the class to discard them"
+                 {name};` in the class to discard them, or convert them in a `migration`"
             ),
             Self::Changed { name, .. } if migration::old_attribute(name).is_some() => {
                 "give the parameter the type with which the attribute was stored".to_owned()

@@ -35,6 +35,9 @@ pub(super) struct Compared<'a> {
     pub passed_as: BTreeSet<String>,
 }
 
+/// The indices of the edited class's migrations that deployed objects have not had.
+type PendingMigrations = Result<Vec<usize>, Mismatch>;
+
 /// A class of the deployed program.
 pub(super) struct Deployed<'a> {
     pub class: &'a Class,
@@ -45,8 +48,7 @@ pub(super) struct Deployed<'a> {
     /// For each of its attributes, how the stored values are converted for the edited class, or why
     /// they cannot be. Empty if the class was removed.
     pub steps: Vec<Result<Step, Misfit>>,
-    /// The indices of the edited class's migrations that its objects have not had.
-    pub pending: Result<Vec<usize>, Mismatch>,
+    pub pending: PendingMigrations,
     /// Whether callers can send its objects to servers.
     pub is_argument: bool,
     /// Whether callers can receive its objects from servers.
@@ -140,7 +142,7 @@ impl<'a> Compared<'a> {
         class: &Class,
         id: ClassId,
         stored_names: &BTreeMap<String, String>,
-    ) -> (Vec<Result<Step, Misfit>>, Result<Vec<usize>, Mismatch>) {
+    ) -> (Vec<Result<Step, Misfit>>, PendingMigrations) {
         let rename = |name: &str| stored_names.get(name).map(String::as_str);
         let stored = class.attributes.iter().map(|one| {
             let owner = rename(&one.class).unwrap_or(&one.class).to_owned();

@@ -102,8 +102,8 @@ impl<'a> Pending<'a> {
                 None => (
                     format!("after the migration `{name}`, which this program lacks"),
                     format!(
-                        "keep at least `migration {name} ();` in the class, or restore a backup from \
-                         before the migration"
+                        "use a program that declares it, if only as `migration {name} ();`; the way back \
+                         is to restore a backup from before the migration"
                     ),
                 ),
             };
@@ -124,7 +124,7 @@ impl<'a> Pending<'a> {
                 return Err(mismatch(it.class, name, what, advice));
             } else if it.is_retired {
                 let what = format!("before the migration `{name}`, which has no body");
-                let advice = "give the migration its parameters and its body".to_owned();
+                let advice = "first run a version in which the migration has its body".to_owned();
                 return Err(mismatch(it.class, name, what, advice));
             }
             indices.push(index);

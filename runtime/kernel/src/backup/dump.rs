@@ -233,14 +233,12 @@ impl<'a> Dump<'a> {
                 }
             }
             let title = title(entry);
-            let migrated = state.migrate().map_err(|why| {
-                refusal(
-                    entry,
-                    &format!("{why}. The previous program can dump the old state"),
-                )
-            })?;
-            if !migrated.is_empty() && !remarks.iter().any(|it| it == MIGRATED) {
-                remarks.push(MIGRATED.to_owned());
+            match state.migrate() {
+                Ok(names) if names.is_empty() || remarks.iter().any(|it| it == MIGRATED) => {}
+                Ok(_) => remarks.push(MIGRATED.to_owned()),
+                Err(why) => remarks.push(format!(
+                    "warning: {title} is dumped in its old state, because {why}"
+                )),
             }
             remarks.extend(
                 state

@@ -220,8 +220,8 @@ impl Replica {
             Effect::Note(format!(
                 "{id} ({class}): another program has changed the state so that this program cannot \
                  read it ({why}). This host still stores the data, but cannot execute calls. Start \
-                 that program on this host, or roll all hosts back to this program with `kernel \
-                 rollback`"
+                 that program on this host. If it has only added to the schema, you can instead roll \
+                 all hosts back to this program with `kernel rollback`"
             ))
         }));
     }

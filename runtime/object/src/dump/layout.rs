@@ -31,7 +31,7 @@ impl Layout {
         }
         let present = classes.number(class).and_then(|number| classes.at(number));
         let mut class = present.map_or(class, |it| it.name).to_owned();
-        // The argument of a stored call is migrated only when the call runs. No load may take it as current.
+        // No load may take such an object as current. It is a stored argument, or its migration has failed.
         let stored = Definition::new(definition, classes, Source::Message);
         if stored.predating().is_some() {
             class.push_str(" (before a migration)");
