@@ -494,6 +494,9 @@ mod tests {
         { "name": "total", "type": "int", "class": "base", "inverse": "a::note::of" },
         { "name": "met", "type": "level {low}" }
       ],
+      "migrations": [
+        { "class": "shop", "name": "split(owner)" }
+      ],
       "invariants": [
         { "text": "name != \"\u0009\"", "hash": "ffffffffffffffff" }
       ],
