@@ -68,6 +68,7 @@ type Nested = (&'static str, &'static str, &'static str);
 /// Expressions that nest.
 const EXPRESSIONS: &[Nested] = &[
     ("expr primary operand", "(", ")"),
+    ("group", "(1, ", ")"),
     ("", "- ", ""),
     ("", "a[", "]"),
     ("index postfix", "a->b[", "]"),
@@ -133,6 +134,7 @@ const PLACES: &[Nested] = &[
         "void main () { int x = ",
         "; }",
     ),
+    ("unpack", "void main () { (int x, int y) = ", "; }"),
     ("", "void main () { int x[", "]; }"),
     ("return_statement", "int main () { return ", "; }"),
     ("throw_statement", "void main () { throw ", "; }"),
@@ -164,6 +166,7 @@ const TYPED: &[Nested] = &[
     ("", "", " f () { }"),
     ("", "class c { attribute ", " x; }"),
     ("", "void main () { ", " x; }"),
+    ("", "void main () { (int x, ", " y) = t; }"),
     ("", "void main () { for (", " x : l) { } }"),
     ("", "void main () { try { } catch (", " x) { } }"),
     ("", "void main () { x = find<", "> (a); }"),
@@ -191,7 +194,15 @@ fn unbounded_nesting_and_literals_are_rejected() {
         let text = nested(open, ";", close);
         refused(open, format!("void main () {{ {text} }}"));
     }
-    for open in ["list<", "set<", "bag<", "map<int, ", "future<"] {
+    for open in [
+        "list<",
+        "set<",
+        "bag<",
+        "map<int, ",
+        "future<",
+        "optional<",
+        "tuple<int, ",
+    ] {
         refused(open, format!("{} x;", nested(open, "int", ">")));
     }
     for (_, before, behind) in TYPED {
