@@ -16,7 +16,7 @@ impl Replica {
         }
     }
 
-    /// Returns the reason why this program has given up the migrations, for now or for good.
+    /// Returns the failure of this program's migrations, which has the time of the next attempt, if any.
     pub(in crate::replica) fn migration_failure(&self) -> Option<&MigrationFailure> {
         let agenda = self.attendant.agenda.as_ref();
         (agenda.filter(|_| self.attendant.needs_migration)?).migration_failure(self.class.code)
