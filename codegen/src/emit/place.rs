@@ -7,7 +7,10 @@
 //! one element of a collection. The `parts` module borrows anything that lies deeper. Where that is
 //! impossible, the code copies the part out, changes it and puts it back.
 
-use proc_macro2::{Ident, TokenStream};
+mod mutation;
+mod nested;
+
+use proc_macro2::TokenStream;
 use quote::quote;
 
 use super::body::BodyEmitter;
@@ -21,6 +24,9 @@ use crate::ir::{
     AssignOp, BinaryOp, Conversion, Expr, ExprKind, FieldId, Mutation, Place, PlaceRoot, PlaceStep,
     StepKind, StepOp, Type,
 };
+use mutation::edit_name;
+pub(super) use mutation::method_call;
+use nested::Change;
 
 /// A place whose object and indexes have been evaluated.
 pub(super) struct Prepared {
@@ -458,76 +464,6 @@ impl BodyEmitter<'_> {
         let name = &self.emitter.names.field_constants[field.index()];
         quote!(#class::#name)
     }
-
-    /// Generates a change to a nested part of a variable. Each level is taken out, changed and put
-    /// back.
-    fn change(&mut self, place: &Place, prepared: &Prepared, change: Change) -> TokenStream {
-        let depth = match &change {
-            Change::Part(_) => place.steps.len(),
-            Change::Call(_) => place.steps.len() + 1,
-        };
-        // The variable that holds the value at each level; level 0 is the root.
-        let holder = |level: usize| match (level, &place.root) {
-            (0, PlaceRoot::Local(id)) => self.locals[id.index()].clone(),
-            (0, _) => super::name::ident("whole"),
-            (level, _) => super::name::ident(&format!("part_{level}")),
-        };
-        let mut tokens = TokenStream::new();
-        if !matches!(place.root, PlaceRoot::Local(_)) {
-            let (whole, value) = (holder(0), self.read_steps(place, prepared, 0));
-            // A collection attribute is updated through `edit` below, so this copy of it need not
-            // be mutable.
-            let is_logged_here = matches!(place.root, PlaceRoot::Field(..))
-                && place.steps.first().is_some_and(is_logged);
-            let mutable = (!is_logged_here).then(|| quote!(mut));
-            tokens.extend(quote!(let #mutable #whole = #value;));
-        }
-        for level in 1..depth {
-            let (outer, inner) = (holder(level - 1), holder(level));
-            let (step, key) = (&place.steps[level - 1], &prepared.steps[level - 1]);
-            let part = taken(&step.kind, &outer, key);
-            tokens.extend(quote!(let mut #inner = #part;));
-        }
-        let mut new = match change {
-            Change::Part(new) => new,
-            Change::Call(call) => {
-                let inner = &holder(depth - 1);
-                tokens.extend(quote!(#inner.#call;));
-                quote!(#inner)
-            }
-        };
-        let puts = place.steps.len();
-        for level in (0..puts).rev() {
-            let outer = &holder(level);
-            let (step, key) = (&place.steps[level], &prepared.steps[level]);
-            if let (0, PlaceRoot::Field(_, field)) = (level, &place.root)
-                && is_logged(step)
-            {
-                let edit = edit_of_part(step, prepared, new);
-                tokens.extend(self.edit_field(*field, prepared, edit));
-                return quote!({ #tokens });
-            }
-            tokens.extend(put_back(&step.kind, outer, key, new));
-            new = quote!(#outer);
-        }
-        match &place.root {
-            PlaceRoot::Local(_) => {
-                if depth > 1 {
-                    quote!({ #tokens })
-                } else {
-                    tokens
-                }
-            }
-            PlaceRoot::Global(id) => {
-                let set = self.set_global(*id, quote!(whole));
-                quote!({ #tokens #set })
-            }
-            PlaceRoot::Field(_, field) => {
-                let set = self.set_field(*field, prepared, quote!(whole));
-                quote!({ #tokens #set })
-            }
-        }
-    }
 }
 
 fn operator_of(op: StepOp) -> BinaryOp {
@@ -535,42 +471,6 @@ fn operator_of(op: StepOp) -> BinaryOp {
         StepOp::IncrementBefore | StepOp::IncrementAfter => BinaryOp::Add,
         StepOp::DecrementBefore | StepOp::DecrementAfter => BinaryOp::Subtract,
         StepOp::Pop | StepOp::PopFirst => unreachable!("`pop` applies only to lists"),
-    }
-}
-
-/// The change to the innermost part of a place.
-enum Change {
-    /// Replaces the part with this value.
-    Part(TokenStream),
-    /// Calls this method on the part. The tokens include a `?` if the call needs one.
-    Call(TokenStream),
-}
-
-/// Generates a copy of one part of `holder`.
-fn taken(kind: &StepKind, holder: &Ident, key: &TokenStream) -> TokenStream {
-    match kind {
-        StepKind::Index(_) => quote!(#holder.at(#key)?),
-        StepKind::Key(_) => quote!(#holder.get(&#key)?),
-        StepKind::ErrorCode => quote!(#holder.code),
-        StepKind::ErrorMessage => quote!(#holder.message.clone()),
-        StepKind::Element(index) => {
-            let element = element(holder, *index);
-            quote!(#element.clone())
-        }
-    }
-}
-
-/// Generates the statement that stores a part back in `holder`.
-fn put_back(kind: &StepKind, holder: &Ident, key: &TokenStream, part: TokenStream) -> TokenStream {
-    match kind {
-        StepKind::Index(_) => quote!(#holder.put(#key, #part)?;),
-        StepKind::Key(_) => quote!(#holder.set(#key, #part);),
-        StepKind::ErrorCode => quote!(#holder.code = #part;),
-        StepKind::ErrorMessage => quote!(#holder.message = #part;),
-        StepKind::Element(index) => {
-            let element = element(holder, *index);
-            quote!(#element = #part;)
-        }
     }
 }
 
@@ -595,60 +495,5 @@ fn edit_of_part(step: &PlaceStep, prepared: &Prepared, new: TokenStream) -> Toke
     match step.kind {
         StepKind::Index(_) => quote!(ListEdit::Put(#key, #new)),
         _ => quote!(MapEdit::Set(#key, #new)),
-    }
-}
-
-/// Returns the recorded edit that performs a mutation, if there is one.
-fn edit_name(mutation: Mutation) -> Option<TokenStream> {
-    Some(match mutation {
-        Mutation::Whole(_) => return None,
-        Mutation::ListAppend => quote!(ListEdit::Append),
-        Mutation::ListInsert => quote!(ListEdit::Insert),
-        Mutation::ListRemove => quote!(ListEdit::Remove),
-        Mutation::ListClear => quote!(ListEdit::Clear),
-        Mutation::SetInsert => quote!(SetEdit::Insert),
-        Mutation::SetRemove => quote!(SetEdit::Remove),
-        Mutation::SetClear => quote!(SetEdit::Clear),
-        Mutation::BagInsert => quote!(BagEdit::Insert),
-        Mutation::BagRemove => quote!(BagEdit::Remove),
-        Mutation::BagClear => quote!(BagEdit::Clear),
-        Mutation::MapSet => quote!(MapEdit::Set),
-        Mutation::MapRemove => quote!(MapEdit::Remove),
-        Mutation::MapClear => quote!(MapEdit::Clear),
-    })
-}
-
-/// Generates a mutation as a method call on the collection.
-pub(super) fn method_call(mutation: Mutation, arguments: Vec<Code>) -> TokenStream {
-    let by_reference = matches!(
-        mutation,
-        Mutation::SetRemove | Mutation::BagRemove | Mutation::MapRemove
-    ) || matches!(mutation, Mutation::Whole(rust) if rust.borrows());
-    let arguments = arguments.into_iter().map(|argument| {
-        if by_reference {
-            argument.reference()
-        } else {
-            argument.value()
-        }
-    });
-    match mutation {
-        Mutation::Whole(rust) => {
-            let (name, raises) = (
-                super::name::ident(rust.path()),
-                rust.raises().then(|| quote!(?)),
-            );
-            quote!(#name(#(#arguments),*) #raises)
-        }
-        Mutation::ListAppend => quote!(append(#(#arguments),*)),
-        Mutation::ListInsert => quote!(insert(#(#arguments),*)?),
-        Mutation::ListRemove => quote!(remove(#(#arguments),*)?),
-        Mutation::SetInsert | Mutation::BagInsert => quote!(insert(#(#arguments),*)),
-        Mutation::SetRemove | Mutation::BagRemove | Mutation::MapRemove => {
-            quote!(remove(#(#arguments),*))
-        }
-        Mutation::MapSet => quote!(set(#(#arguments),*)),
-        Mutation::ListClear | Mutation::SetClear | Mutation::BagClear | Mutation::MapClear => {
-            quote!(clear())
-        }
     }
 }
