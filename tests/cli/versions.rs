@@ -168,10 +168,16 @@ class entry { public: attribute string note; attribute level at; attribute long 
         "    long heaviest () const { long most = 0; for (entry e : entries) if (e->weight > most) most = e->weight; return most; }
     entry last () const { return entries[length (entries) - 1]; }
     int add (entry e, level at) { entries.append (e); e->note = \"kept\"; if (at == high) highs++; return length (entries); }
-    boolean has_no_host () const { host none; return added == none; }
+    boolean has_no_host () const {
+        host none;
+        set<host> all = {added, pair[0], both[1]};
+        for (host one : pair) all.insert (one);
+        return added == none && all == {none} && all.contains (added) && all.contains (pair[1]);
+    }
     string shown () const { return format (\"{} {} {} {}\", length (entries), highs, entries[0]->at, last ()->note); }
   private:
-    attribute int highs; attribute list<entry> entries; attribute host added;",
+    attribute int highs; attribute list<entry> entries; attribute host added, pair[2];
+    attribute tuple<int, host> both;",
         "    assert (s->has_no_host ());
     println (\"{} {}\", s->heaviest (), s->shown ());",
     );

@@ -41,7 +41,10 @@ impl BodyEmitter<'_> {
         match &expr.kind {
             ExprKind::Local(id) if self.moves.contains(&(*id, expr.span)) => self.place(expr),
             ExprKind::Local(_) | ExprKind::This | ExprKind::Field(..) => {
-                let place = self.place(expr);
+                let place = match &expr.kind {
+                    ExprKind::Field(object, field) => self.field(object, *field),
+                    _ => self.place(expr),
+                };
                 if is_copy(expr.ty) {
                     return place.borrowing(false);
                 }
@@ -50,7 +53,10 @@ impl BodyEmitter<'_> {
                     ExprKind::This => quote!(this),
                     _ => place.receiver(),
                 };
-                Code::atom(quote!(#receiver.clone()), cx)
+                match self.may_be_added_host(expr) {
+                    true => Code::atom(quote!(#receiver.corrected()), cx),
+                    false => Code::atom(quote!(#receiver.clone()), cx),
+                }
             }
             ExprKind::ErrorCode(error) => {
                 let error = self.place(error);
@@ -65,6 +71,11 @@ impl BodyEmitter<'_> {
             ExprKind::Element(tuple, index) => self.tuple_element(tuple, *index, expr.ty),
             ExprKind::Literal(literal) => self.literal(literal, expr.ty),
             ExprKind::Global(id) => self.global(*id),
+            ExprKind::Index(of, index) if self.may_be_added_host(expr) => {
+                let element = self.index(of, index, Access::Copy);
+                let (cx, receiver) = (element.cx, element.receiver());
+                Code::atom(quote!(#receiver.corrected()), cx)
+            }
             ExprKind::Index(of, index) => self.index(of, index, Access::Copy),
             ExprKind::MapGet(map, key) => self.map_get(map, key, Access::Copy),
             ExprKind::Unary(op, operand) => self.unary(*op, operand),
@@ -99,6 +110,18 @@ impl BodyEmitter<'_> {
         }
     }
 
+    /// Whether the expression reads hosts that a stored object may have got by default. See `Host::corrected`.
+    fn may_be_added_host(&self, expr: &Expr) -> bool {
+        let is_array = |ty| {
+            matches!(ty, Type::Array(_)) && self.program().types.element(ty) == Some(Type::Host)
+        };
+        match &expr.kind {
+            ExprKind::Field(..) => expr.ty == Type::Host || is_array(expr.ty),
+            ExprKind::Index(of, _) => is_array(of.ty),
+            _ => false,
+        }
+    }
+
     /// Generates the expression as a place if it is one, and otherwise as an owned value.
     pub(super) fn place(&mut self, expr: &Expr) -> Code {
         if let Some(operand) = self.operand(expr) {
@@ -110,6 +133,7 @@ impl BodyEmitter<'_> {
                 Code::atom(quote!(#name), Cx::Unused)
             }
             ExprKind::This => Code::new(quote!(*this), Level::Unary, Cx::Unused),
+            _ if expr.ty == Type::Host && self.may_be_added_host(expr) => self.owned(expr),
             ExprKind::Field(object, field) => self.field(object, *field),
             _ if is_copy(expr.ty) => self.owned(expr),
             ExprKind::Global(id) if !self.program().global(*id).is_const => self.global_place(*id),

@@ -1,6 +1,6 @@
 //! The CMSL type `host`: a value that identifies a host of the cluster. Values are compared by id.
 
-use super::value::{Text, Value};
+use super::value::{Array, Text, Value};
 use super::{Damaged, Decoder, Encoder};
 use cmsl_base::identity::{HostId, HostInfo};
 use std::cmp::Ordering;
@@ -36,10 +36,31 @@ impl Host {
         }
     }
 
+    /// Returns the value of an attribute. That of an added attribute becomes the unassigned host, so that sets
+    /// and maps do not take it for the first one.
+    #[must_use]
+    pub fn corrected(&self) -> Host {
+        Host {
+            id: self.id(),
+            name: self.name.clone(),
+        }
+    }
+
     /// `host.name ()`
     #[must_use]
     pub fn name(&self) -> Text {
         self.name.clone()
+    }
+}
+
+impl Array<Host> {
+    /// Applies [`Host::corrected`] to each element.
+    #[must_use]
+    pub fn corrected(&self) -> Self {
+        match self.iter().all(|it| it.id() == it.id) {
+            true => self.clone(),
+            false => self.iter().map(Host::corrected).collect(),
+        }
     }
 }
 

@@ -37,7 +37,10 @@ fn start_of(was: &Type, is: &Type, to: &mut Writer) {
         }
         (Type::Tuple(was), Type::Tuple(is)) => {
             let elements = was.iter().zip(is);
-            elements.for_each(|(was, is)| start_of(was, is, to));
+            elements.for_each(|(was, is)| match is {
+                Type::Plain(_) => zero_element(is, to),
+                _ => start_of(was, is, to),
+            });
         }
         _ => zero(is, to),
     }
@@ -58,7 +61,7 @@ fn zero(ty: &Type, to: &mut Writer) {
             _ => 8,
         },
         Type::Nothing => 0,
-        Type::Tuple(of) => return of.iter().for_each(|element| zero(element, to)),
+        Type::Tuple(of) => return of.iter().for_each(|element| zero_element(element, to)),
         Type::Reference(_)
         | Type::Keyed(_)
         | Type::Enumeration(_)
@@ -66,6 +69,14 @@ fn zero(ty: &Type, to: &mut Writer) {
         | Type::Optional(_) => 1,
     };
     to.raw([0; 8].get(..bytes).unwrap_or_default());
+}
+
+/// Release 0.3.0 has no tuples, so a host in a tuple can be the unassigned one.
+fn zero_element(ty: &Type, to: &mut Writer) {
+    match ty {
+        Type::Plain(name) if name == "host" => to.raw(&[0xff, 0xff, 0]),
+        _ => zero(ty, to),
+    }
 }
 
 /// Reads a value of type `was` and appends it as type `is`.
