@@ -140,3 +140,13 @@ fn lines_may_end_in_a_carriage_return() {
     let said = check.run().expect_status(1).stderr;
     assert!(said.contains("a.cmsl:3:5"), "{said}");
 }
+
+#[test]
+fn name_in_place_of_the_project_and_filter_without_a_match_get_advice() {
+    let project = repository().join("tests/cli/test");
+    let run = |words: &[&str]| Cmsl::new(["test"]).args(words).current_dir(&project).run();
+    let misplaced = run(&["timer"]).expect_status(2).stderr;
+    assert!(misplaced.contains("`cmsl test . \"timer\"`"), "{misplaced}");
+    let unmatched = run(&[".", "no such test"]).expect_status(0).stderr;
+    assert!(unmatched.contains("no test has such a name"), "{unmatched}");
+}

@@ -38,6 +38,14 @@ pub fn test(arguments: &args::Test) -> ExitCode {
 }
 
 fn attempt(arguments: &args::Test) -> Result<u8, Failure> {
+    let first = &arguments.file;
+    if !first.exists() && first.extension().is_none() && Project::open(".".as_ref()).is_ok() {
+        let name = first.display();
+        return Err(Failure::Usage(format!(
+            "there is no file or folder `{name}`; to run the tests with this name, write \
+             `cmsl test . \"{name}\"`"
+        )));
+    }
     let (project, cache) = (Project::open(&arguments.file)?, Cache::open()?);
     let plan = Plan::of_tests(arguments)?;
     front::warn_of_direct_uses(&project, args::MessageFormat::Human)?;
@@ -72,6 +80,8 @@ fn attempt(arguments: &args::Test) -> Result<u8, Failure> {
     }
     if all == 0 {
         say::help("write a test as `test \"NAME\" { assert (…); }`");
+    } else if tests.is_empty() {
+        say::help("no test has such a name; `cmsl test --list` shows all names");
     }
     let has_failed = verdicts.iter().any(|it| it.failure.is_some());
     Ok(if has_failed { FOUND } else { 0 })

@@ -30,6 +30,8 @@ pub(super) struct Lines {
     statement: usize,
     /// First byte of the previous token.
     last: u8,
+    /// The same for the token before that.
+    second_last: u8,
 }
 
 impl Lines {
@@ -67,7 +69,7 @@ impl Lines {
             self.statement = self.column;
         }
         self.is_first = false;
-        self.last = byte;
+        self.second_last = std::mem::replace(&mut self.last, byte);
         self.begins = matches!(byte, b';' | b'{' | b'}');
     }
 
@@ -166,7 +168,9 @@ impl Brackets {
     /// `)`, and a literal where an operand can start. After any other token, those brackets must be
     /// unclosed, so they are popped and returned. Call this before `Lines::token` records the brace.
     pub fn block(&mut self, lines: &Lines) -> Vec<Bracket> {
-        if b")([,=?:".contains(&lines.last) {
+        // In `for (…; i++ {`, the `)` is missing.
+        let is_operator = b"+-|&".contains(&lines.last) && lines.last != lines.second_last;
+        if is_operator || b")([,=?:".contains(&lines.last) {
             return Vec::new();
         }
         let kept = self.open.iter().rposition(|open| open.byte == b'{');

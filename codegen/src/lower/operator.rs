@@ -336,6 +336,8 @@ impl<'a> Lower<'_, 'a> {
         } else if matches!(left.ty, Type::Set(_)) {
             diagnostic =
                 diagnostic.help("write `a.union (b)`, `a.intersection (b)` or `a.difference (b)`");
+        } else if left.ty == Type::Date && right.ty.is_integer() {
+            diagnostic = diagnostic.help("to move a date, write `d.plus_days (n)`");
         } else if either(Type::Char) {
             diagnostic.code = types::CHAR_ARITHMETIC;
             diagnostic = diagnostic.help("a char needs a cast for arithmetic: `(int) …`");

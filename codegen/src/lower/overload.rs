@@ -32,13 +32,15 @@ impl Lower<'_, '_> {
         if parameters.len() != arguments.len() {
             let declared = self.declared_at(target);
             let callee = format!("`{name}`");
-            self.report(types::argument_count(
-                span,
-                &callee,
-                parameters.len(),
-                arguments.len(),
-                Some(declared),
-            ));
+            let (expected, found) = (parameters.len(), arguments.len());
+            let error = types::argument_count(span, &callee, expected, found, Some(declared));
+            self.report(match found < expected && self.takes_initialised(target) {
+                true => error.help(
+                    "pass the others too; only the last attributes of a record can be omitted, if they \
+                     have initial values",
+                ),
+                false => error,
+            });
             return None;
         }
         let arguments = arguments
@@ -51,6 +53,19 @@ impl Lower<'_, '_> {
             })
             .collect();
         Some((target, arguments))
+    }
+
+    /// Whether `target` is a constructor with a parameter for an attribute that has an initial value.
+    fn takes_initialised(&self, target: CallTarget) -> bool {
+        let (CallTarget::Constructor(id), program) = (target, &self.checker.program) else {
+            return false;
+        };
+        let class = program.class(program.constructor(id).class);
+        let has_initial = class
+            .fields
+            .iter()
+            .any(|it| program.field(*it).init.is_some());
+        has_initial && program.constructor(id).is_implied
     }
 
     fn best(

@@ -178,6 +178,9 @@ fn check_layouts(pieces: &[TemplatePiece], values: &[Expr]) -> Result<(), Proble
                 "a precision",
                 "remove it, or cast the integer: `(double) …`",
             ),
+            Type::Optional(_) if layout.precision.is_some() => {
+                ("a precision", "get its value first: `….value ()`")
+            }
             _ if layout.precision.is_some() => {
                 ("a precision", "remove it; `substring` shortens a string")
             }

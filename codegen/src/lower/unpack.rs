@@ -138,6 +138,9 @@ impl<'a> Lower<'_, 'a> {
         for (index, ((written, name), ty)) in bindings.variables.iter().zip(types).enumerate() {
             let span = written.span.to(name.span);
             let init = Some(self.element_as(tuple, index, ty, span));
+            if name.as_str() == "_" {
+                continue;
+            }
             let local = self.declare_variable(name, ty, init.as_ref());
             let length = None;
             out.push(Stmt::new(

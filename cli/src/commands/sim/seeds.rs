@@ -97,7 +97,12 @@ fn smallest(
         .first()
         .and_then(|(_, outcome)| outcome.failure.as_ref())
     {
-        say::note("reducing", &found.message);
+        // With a short time limit, a hang may turn out to be a slow run that passes.
+        let is_suspicion = candidates[0].1.is_hang() && matches!(patience, Patience::Short);
+        match is_suspicion {
+            true => say::note("checking", "whether a slow run hangs"),
+            false => say::note("reducing", &found.message),
+        }
     }
     let mut examples = Vec::new();
     in_parallel(

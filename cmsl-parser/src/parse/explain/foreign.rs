@@ -145,6 +145,10 @@ fn of_value(region: &Region<'_>, place: &ErrorSite<'_>, expected: &Expected) -> 
             ("the loop variable must be declared with a type", EACH)
         }
         "in" if place.first == "for" => ("a loop over a collection uses `:` instead of `in`", EACH),
+        "," if is_in_index(piece) => (
+            "an index is a single value",
+            "write `m[(a, b)]` for a key that is a tuple, or `rows[a][b]` for nested collections",
+        ),
         "]" if place.before == "[" => (
             "missing array size",
             "write the size after the name, `int a[3];`, or use a list, which can grow: `list<int> \
@@ -167,6 +171,14 @@ fn of_value(region: &Region<'_>, place: &ErrorSite<'_>, expected: &Expected) -> 
             "write `+` between them",
         ),
         _ => return None,
+    })
+}
+
+/// Whether the text ends inside brackets that follow a name.
+fn is_in_index(text: &str) -> bool {
+    text.rsplit_once('[').is_some_and(|(before, index)| {
+        before.ends_with(|it: char| it.is_alphanumeric() || it == '_')
+            && !index.contains([']', '(', '{'])
     })
 }
 
@@ -222,6 +234,10 @@ fn of_statement(region: &Region<'_>, place: &ErrorSite<'_>) -> Advice {
                 "separate them with `;`: `for (int i = 0; i < n; i++)`",
             )
         }
+        "," if place.first == "for" && place.before == ")" => (
+            "a loop over keys and values cannot unpack a tuple",
+            "declare the key as a `tuple<…>`, and unpack it in the body: `(int a, int b) = key;`",
+        ),
         _ if place.first == "for"
             && piece.contains(',')
             && !piece.contains([';', '='])
