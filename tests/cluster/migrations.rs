@@ -239,6 +239,112 @@ fn previous_program_takes_over_after_an_endless_migration() {
 }
 
 #[test]
+fn failed_migration_keeps_dropped_and_renamed_attributes() {
+    let mut shop = Shop::start(&FIRST);
+    for words in ["open", "attic", "churn 1 5"] {
+        shop.says(words);
+    }
+    let _ = shop.kernel(&FIRST, "compact").expect_status(0);
+    shop.says("churn 5 9");
+    shop.upgrade(&SECOND);
+    shop.says("churn 9 13");
+    // The third version replays the deltas of both earlier ones.
+    let search = |shop: &Shop| ["attic", "loft"].map(|it| shop.says(&format!("search {it}")));
+    let expected = search(&shop);
+    assert!(expected[0].ends_with("[9, 10, 11, 12]"), "{expected:?}");
+    for _ in 0..2 {
+        shop.upgrade(&THIRD);
+        assert!(search(&shop).iter().all(|it| it.contains("attic::spoil")));
+        let _ = shop.kernel(&THIRD, "compact").expect_status(0);
+    }
+    let backup = shop.file("backup");
+    let _ = (shop.kernel(&THIRD, &format!("backup {backup}"))).expect_status(0);
+    shop.upgrade(&SECOND);
+    assert_eq!(search(&shop), expected);
+    shop.says("churn 13 16");
+    assert!(!shop.0.logs().contains("diverged"), "{}", shop.0.logs());
+
+    let restored = CompiledCluster::restored(&SECOND, Path::new(&backup)).0;
+    assert_eq!(search(&Shop(restored, SECOND.clone())), expected);
+}
+
+/// Only the faulty program knows that its logged call has not finished, so that program must abandon it.
+#[test]
+fn logical_server_recovers_after_its_hosts_stopped_in_an_endless_migration() {
+    let mut shop = Shop::start(&FIRST);
+    shop.create("logical", "a", "endless_loop");
+    let restart_all = |shop: &mut Shop, program: &Path| {
+        shop.0.stop(&[0, 1, 2], Signal::TERM);
+        shop.0.start_all(program);
+        program.clone_into(&mut shop.1);
+    };
+    restart_all(&mut shop, &SECOND);
+    shop.0.await_method("shop", "a migration");
+    restart_all(&mut shop, &THIRD);
+    until("the advice", || {
+        let advice = "`kernel abandon` if a method or a migration is endless";
+        shop.0.logs().contains(advice).then_some(())
+    });
+    restart_all(&mut shop, &SECOND);
+    shop.0.abandon(&SECOND, "a");
+    restart_all(&mut shop, &THIRD);
+    let expected = SHOWN[2].replace("Ada/Lovelace", "endless/loop");
+    assert_eq!(shop.says("show a"), expected);
+}
+
+#[test]
+fn abandoning_an_endless_timer_does_not_undo_the_migration() {
+    let mut shop = Shop::start(&FIRST);
+    shop.create("logical", "a", "restless_clock");
+    shop.0.stop(&[0, 1, 2], Signal::TERM);
+    shop.0.start_all(&SECOND);
+    shop.1.clone_from(&SECOND);
+    shop.0.await_method("shop", "timer tick");
+    shop.0.abandon(&SECOND, "a");
+    let expected = SHOWN[1].replace("Ada/Lovelace", "restless/clock");
+    assert_eq!(shop.says("show a"), expected);
+}
+
+#[test]
+fn migration_waits_for_disk_space_and_its_result_can_be_rescued() {
+    let mut shop = Shop::start(&FIRST);
+    let kinds = ["executive", "logical"];
+    (kinds.iter()).for_each(|it| shop.create(it, it, "Ada_Lovelace"));
+    let assert_rescued = |shop: &Shop, name: &str| {
+        let (file, other) = (shop.file(name), shop.0.data(1));
+        let words = format!("rescue {file} --data {}", other.display());
+        let _ = shop.kernel(&THIRD, &words).expect_status(0);
+        let restored = CompiledCluster::restored(&THIRD, Path::new(&file)).0;
+        let restored = Shop(restored, THIRD.clone());
+        for kind in kinds {
+            assert_eq!(restored.says(&format!("show {kind}")), SHOWN[2], "{name}");
+        }
+    };
+    shop.0.stop(&[0, 1, 2], Signal::TERM);
+    assert_rescued(&shop, "before");
+
+    shop.0.set_variable("CMSL_DISK_RESERVE_MIB", "1000000000");
+    shop.0.start_all(&THIRD);
+    shop.1.clone_from(&THIRD);
+    for kind in kinds {
+        // A call that came before the host had read the state would wait until there is space.
+        until("the stored state", || {
+            (shop.0.logs().matches("`drop scrap`").count() >= 5).then_some(())
+        });
+        let shown = shop.says(&format!("show {kind}"));
+        assert!(shown.contains("of free disk space"), "{kind}: {shown}");
+    }
+    shop.0.kill_all();
+    shop.0.set_variable("CMSL_DISK_RESERVE_MIB", "1");
+    shop.0.start_all(&THIRD);
+    for kind in kinds {
+        assert_eq!(shop.says(&format!("show {kind}")), SHOWN[2]);
+    }
+    shop.0.kill_all();
+    assert_rescued(&shop, "after");
+}
+
+#[test]
 fn classes_migrate_in_the_order_of_their_writes() {
     let mut shop = Shop::start(&FIRST);
     shop.says("archive");

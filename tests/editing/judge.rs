@@ -112,7 +112,7 @@ impl Destination for Cluster {
 fn dumped(program: &Program, service: &dyn Service) -> Result<String, String> {
     let class = &program.classes[0];
     let (mut text, mut cluster) = (Vec::new(), Cluster(class.name));
-    let mut writer = DumpWriter::begin(&mut text, &mut cluster, program.name, 0);
+    let mut writer = DumpWriter::begin(&mut text, &mut cluster, program, 0);
     let spec = ServerSpec {
         class: class.name.to_owned(),
         ..ServerSpec::default()

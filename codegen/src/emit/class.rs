@@ -37,7 +37,7 @@ impl Emitter<'_> {
                 quote!(#docs pub #name: #ty,)
             })
             .collect();
-        let old_fields = self.old_fields(class);
+        let old_fields = self.old_fields(id);
         let initial = self.initial(id, here);
         let constructors = class.constructors.iter();
         let constructors = constructors.map(|&id| {
@@ -127,6 +127,7 @@ impl Emitter<'_> {
             base => base.map(|blank| quote!(base: #blank)),
         };
         let old = class.old_fields().map(|id| &self.names.fields[id.index()]);
+        let old = old.chain(self.dropped_field(id));
         let old = old.map(|name| quote!(#name: Default::default()));
         let fields = base.into_iter().chain(fields).chain(old);
         let code = quote!(#first Ok(Self { #(#fields),* }));

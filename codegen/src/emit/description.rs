@@ -34,7 +34,7 @@ impl Emitter<'_> {
                 }
             }
         });
-        let old_attributes = self.old_attributes(id);
+        let (old_attributes, dropped) = (self.old_attributes(id), self.dropped_accessors(id));
         let (path, info) = (self.table_path(id), self.info(id));
         let constants = self.field_constants(class);
         let constants = (!constants.is_empty()).then(|| quote!(impl #path { #constants }));
@@ -44,6 +44,7 @@ impl Emitter<'_> {
                 #base
                 #attributes
                 #old_attributes
+                #dropped
             }
 
             #constants

@@ -1,6 +1,6 @@
 //! Generates the parts of a class through which the runtime runs its migrations.
 
-use proc_macro2::TokenStream;
+use proc_macro2::{Ident, TokenStream};
 use quote::quote;
 
 use super::Emitter;
@@ -8,8 +8,45 @@ use super::literal::{number, string};
 use crate::ir::{Class, ClassId, Migration};
 
 impl Emitter<'_> {
-    /// Generates the fields of a struct that hold the arguments of its migrations.
-    pub(super) fn old_fields(&self, class: &Class) -> TokenStream {
+    /// Returns the field in which a class holds its dropped values until the migrations of a state have run.
+    /// In a hierarchy, the topmost class with a `drop` has it.
+    pub(super) fn dropped_field(&self, id: ClassId) -> Option<&Ident> {
+        (self.holder_of_dropped(id) == Some(id)).then(|| &self.names.dropped[id.index()])
+    }
+
+    fn holder_of_dropped(&self, id: ClassId) -> Option<ClassId> {
+        let program = self.program;
+        let drops = |id: &ClassId| program.class(*id).former.iter().any(|it| it.1.is_none());
+        let holder = program.ancestry(id).filter(drops).last()?;
+        let mut migrations = program.classes.iter().flat_map(Class::migration_methods);
+        migrations.next().map(|_| holder)
+    }
+
+    /// Generates the methods of `Class` that return this field.
+    pub(super) fn dropped_accessors(&self, id: ClassId) -> TokenStream {
+        let (shared, exclusive) = match (self.dropped_field(id), self.holder_of_dropped(id)) {
+            (Some(name), _) => (quote!(Some(&self.#name)), quote!(Some(&mut self.#name))),
+            (None, Some(_)) => (
+                quote!(Class::dropped(&self.base)),
+                quote!(Class::dropped_mut(&mut self.base)),
+            ),
+            (None, None) => return TokenStream::new(),
+        };
+        quote! {
+            fn dropped(&self) -> Option<&cmsl_runtime::object::Dropped> { #shared }
+            fn dropped_mut(&mut self) -> Option<&mut cmsl_runtime::object::Dropped> { #exclusive }
+        }
+    }
+
+    /// Generates the fields of a struct that hold the arguments of its migrations and its dropped values.
+    pub(super) fn old_fields(&self, id: ClassId) -> TokenStream {
+        let class = self.program.class(id);
+        let dropped = self.dropped_field(id).map(|name| {
+            quote! {
+                /// The stored values of the dropped attributes, until all migrations have run.
+                pub #name: cmsl_runtime::object::Dropped,
+            }
+        });
         let fields = class.migrations.iter().flat_map(|migration| {
             migration.old.iter().map(|&id| {
                 let field = self.program.field(id);
@@ -24,7 +61,7 @@ impl Emitter<'_> {
                 quote!(#[doc = #docs] pub #name: #ty,)
             })
         });
-        fields.collect()
+        fields.chain(dropped).collect()
     }
 
     /// Generates the methods of `Class` that visit these fields.

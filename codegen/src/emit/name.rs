@@ -25,6 +25,8 @@ pub(super) struct Names {
     pub globals: Vec<Ident>,
     pub fields: Vec<Ident>,
     pub field_constants: Vec<Ident>,
+    /// For each class, the field that would hold the values of its dropped attributes.
+    pub dropped: Vec<Ident>,
     pub methods: Vec<Ident>,
     /// The function that calls each method with `invoke`.
     invocations: Vec<Ident>,
@@ -181,6 +183,7 @@ impl Names {
             globals: global_names(program),
             fields: vec![ident("field"); program.fields.len()],
             field_constants: vec![ident("FIELD"); program.fields.len()],
+            dropped: Vec::new(),
             methods: vec![ident("method"); program.methods.len()],
             invocations: vec![ident("invoke"); program.methods.len()],
             constructors: vec![(ident("new"), ident("construct")); program.constructors.len()],
@@ -252,6 +255,7 @@ impl Names {
                 self.methods[id.index()] = ident(&functions.unique(&name));
             }
         }
+        self.dropped.push(ident(&fields.unique("dropped")));
     }
 
     pub(super) fn class(&self, id: ClassId) -> &Ident {

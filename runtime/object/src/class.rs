@@ -4,6 +4,7 @@
 //! is in declaration order with the base's attributes first. Invariant: an attribute's number is
 //! its index in that list, so a [`Field`] has the same number in every subclass.
 
+use super::dropped::Dropped;
 use super::graph::{Decoder, Encoder};
 use super::migration::Migration;
 use super::served::Check;
@@ -141,6 +142,15 @@ pub trait Class: Clone + Default + Send + Sync + 'static {
     ) {
         let _ = each_old;
         self.attributes_mut(each);
+    }
+
+    /// Returns the field that holds the values of dropped attributes, if the class or a base has one.
+    fn dropped(&self) -> Option<&Dropped> {
+        None
+    }
+
+    fn dropped_mut(&mut self) -> Option<&mut Dropped> {
+        None
     }
 }
 
@@ -397,6 +407,9 @@ pub trait Object: Any + Send + Sync {
         each: &mut dyn FnMut(&'a mut dyn Attribute),
         each_old: &mut dyn FnMut(&'a mut dyn Attribute),
     );
+    /// See [`Class::dropped`].
+    fn dropped_values(&self) -> Option<&Dropped>;
+    fn dropped_values_mut(&mut self) -> Option<&mut Dropped>;
 }
 
 impl dyn Object {
@@ -460,6 +473,14 @@ impl<T: Class> Object for T {
         each_old: &mut dyn FnMut(&'a mut dyn Attribute),
     ) {
         self.attributes_and_old_mut(each, each_old);
+    }
+
+    fn dropped_values(&self) -> Option<&Dropped> {
+        self.dropped()
+    }
+
+    fn dropped_values_mut(&mut self) -> Option<&mut Dropped> {
+        self.dropped_mut()
     }
 }
 

@@ -16,12 +16,13 @@
 //! them, so an index refers to the same definition on every replica.
 
 mod classes;
+mod form;
 mod origin;
-mod predating;
 mod types;
 
 use super::Damaged;
 use super::class::ClassInfo;
+use super::dropped::DroppedAttribute;
 use super::graph::Decoder;
 use super::surplus::Surplus;
 pub(crate) use classes::Classes;
@@ -29,9 +30,9 @@ use cmsl_base::schema::migration::{Migration, Mismatch, Pending};
 use cmsl_base::schema::{Attribute, Declared, Misfit, Place, Present, Schema, places, steps};
 pub(crate) use cmsl_base::schema::{Step, Type};
 use cmsl_base::wire::{Reader, Writer};
+use form::Form;
 pub(crate) use origin::stored;
 use origin::{applied, present, text};
-pub(crate) use predating::Predating;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 pub(crate) use types::{convert, convert_edit, default_value, skip_value};
@@ -71,9 +72,12 @@ pub(crate) struct Conversion {
     /// has no new attribute and no other incompatible change.
     pub surplus: Option<Surplus>,
     /// The stored attributes that a `drop` discards. Set only for a state.
-    pub dropped: Vec<String>,
-    /// Set if the objects need migrations.
-    pub predating: Option<Predating>,
+    pub dropped: Vec<Arc<DroppedAttribute>>,
+    /// The index in `steps` of each of `dropped`.
+    dropped_places: Vec<usize>,
+    /// The migrations that the objects need, as indices among those of the class and its bases.
+    pub pending: Vec<usize>,
+    pub form: Form,
 }
 
 /// The origin of decoded objects.
@@ -219,9 +223,18 @@ impl Definition {
         reading.map_err(|why| Damaged::unfit(why.as_str()))
     }
 
-    /// Returns `None` unless the objects with this definition need migrations.
-    pub fn predating(&self) -> Option<&Predating> {
-        self.reading.as_ref().ok()?.as_ref()?.predating.as_ref()
+    /// Like `reading`, but also returns `None` if the class is incompatible.
+    pub fn conversion(&self) -> Option<&Conversion> {
+        self.reading.as_ref().ok()?.as_ref()
+    }
+
+    /// Returns the [migrations](Conversion::pending) that the objects with this definition need.
+    pub fn pending(&self) -> &[usize] {
+        self.conversion().map_or(&[], |it| &it.pending)
+    }
+
+    pub fn dropped(&self) -> &[Arc<DroppedAttribute>] {
+        self.conversion().map_or(&[], |it| &it.dropped)
     }
 
     /// Returns the attribute types if this program lacks the class.
@@ -237,6 +250,11 @@ impl Definition {
 }
 
 impl Conversion {
+    /// Returns the stored attribute with this index, if a `drop` discards it from a state.
+    pub fn dropped_at(&self, place: usize) -> Option<&Arc<DroppedAttribute>> {
+        (self.dropped).get(self.dropped_places.iter().position(|it| *it == place)?)
+    }
+
     fn new(class: &'static ClassInfo, stored: &Stored<'_>, source: Source) -> Result<Self, String> {
         let (present, migrations) = (present(class), class.declared_migrations());
         let pending = stored.pending(&present, &migrations);
@@ -245,34 +263,34 @@ impl Conversion {
             Source::Message => other_migrations(&why.class, &why.name),
         })?;
         let Some(first) = pending.indices.first().and_then(|it| migrations.get(*it)) else {
-            return Self::of_attributes(class, &present, &stored.attributes, source);
+            return Self::of_attributes(class, &present, stored, source);
         };
         let present = pending.extend(present);
-        let mut conversion = Self::of_attributes(class, &present, &stored.attributes, source)?;
+        let mut conversion = Self::of_attributes(class, &present, stored, source)?;
         if let Some(surplus) = conversion.surplus {
             return Err(surplus.reason);
         }
         // The migrations can give the new attributes their values.
-        conversion.warnings = predating::unfed(&present, first.name, &conversion.steps);
-        let (indices, stored) = (
-            pending.indices.clone(),
-            (&*stored.attributes, &*stored.applied),
-        );
-        conversion.predating = Some(Predating::new(indices, &present, stored, &conversion.steps));
+        conversion.warnings = form::unfed(&present, first.name, &conversion.steps);
+        conversion.pending.clone_from(&pending.indices);
         Ok(conversion)
     }
 
     fn of_attributes(
         class: &'static ClassInfo,
         present: &Present<'_>,
-        stored: &[Declared<'_>],
+        stored: &Stored<'_>,
         source: Source,
     ) -> Result<Self, String> {
-        let steps = steps(present, stored);
-        let dropped = stored.iter().zip(&steps);
-        let dropped = dropped.filter(|(_, step)| matches!(step, Ok(Step::Dropped(_))));
-        let dropped = dropped.filter(|_| source == Source::State);
-        let dropped = dropped.map(|(was, _)| was.name.to_owned()).collect();
+        let steps = steps(present, &stored.attributes);
+        let all = stored.attributes.iter().zip(&steps).enumerate();
+        let dropped = all.filter_map(|(place, (was, step))| match (step, source) {
+            (Ok(Step::Dropped(ty)), Source::State) => {
+                Some((place, DroppedAttribute::new(*was, ty.clone())))
+            }
+            _ => None,
+        });
+        let (dropped_places, dropped) = dropped.unzip();
         let ignored = steps.iter().filter_map(|step| match step {
             Err(Misfit::Gone { class, name, .. }) => Some(format!(
                 "ignoring attribute `{name}` of class `{class}` in a message: this program has no \
@@ -309,11 +327,13 @@ impl Conversion {
         let new = new.filter_map(|(place, it)| Some((place, types::start(it.is, it.is)?)));
         Ok(Self {
             new: new.collect(),
+            form: Form::new(present, stored, &steps),
             steps,
             warnings,
             surplus,
             dropped,
-            predating: None,
+            dropped_places,
+            pending: Vec::new(),
         })
     }
 }
@@ -344,6 +364,15 @@ fn surplus(class: &ClassInfo, steps: &[Result<Step, Misfit>]) -> Option<Surplus>
 
 /// An attribute to reset: its index and its encoded default value.
 pub(crate) type DefaultAttribute = (usize, Vec<u8>);
+
+/// The effect of a new definition on the objects of its class.
+pub(crate) struct Redefinition {
+    pub class: u32,
+    /// The attributes to reset.
+    pub begun: Vec<DefaultAttribute>,
+    /// The dropped attributes of the previous definition and of the new one.
+    pub dropped: [Vec<Arc<DroppedAttribute>>; 2],
+}
 
 /// Returns the attributes of `class` that must be reset to their defaults when definition `after`
 /// replaces `before`: those that only one of the two definitions has. Without the reset, a replica
@@ -464,6 +493,11 @@ impl Definitions {
         (self.all.get(..end)?.iter()).rfind(|it| it.number.as_ref() == Ok(&class))
     }
 
+    /// Returns the numbers of the classes that have a definition.
+    pub fn classes(&self) -> impl Iterator<Item = u32> {
+        self.last.keys().copied()
+    }
+
     /// Whether the last definition of every stored class is that of this program.
     pub fn are_all_own(&self) -> bool {
         self.changed().next().is_none()
@@ -513,8 +547,8 @@ impl Definitions {
             let Conversion {
                 warnings, dropped, ..
             } = last.reading().ok()??;
-            (warnings.len() + dropped.len() > 0)
-                .then(|| (number, (warnings.clone(), dropped.clone())))
+            let dropped = Vec::from_iter(dropped.iter().map(|it| it.name.clone()));
+            (warnings.len() + dropped.len() > 0).then(|| (number, (warnings.clone(), dropped)))
         });
         changed.collect()
     }
@@ -534,19 +568,19 @@ impl Definitions {
         }
     }
 
-    /// Adds a definition written by `write_changed`, and returns the class number and the
-    /// attributes to reset in its objects. An incompatible definition is not an error until an
-    /// object uses it.
-    pub fn read_changed(&mut self, text: &str) -> Option<(u32, Vec<DefaultAttribute>)> {
+    /// Adds a definition written by `write_changed`. Returns `None` unless it replaces another one. An
+    /// incompatible definition is not an error until an object uses it.
+    pub fn read_changed(&mut self, text: &str) -> Option<Redefinition> {
         let definition = self.define(text);
         let number = definition.number().ok()?;
         let class = self.classes.at(number)?;
         let mut before = self.all.iter().rev().skip(1);
         let before = before.find(|one| one.number().ok() == Some(number))?;
-        Some((
-            number,
-            begun(class, before.translated(), definition.translated()),
-        ))
+        Some(Redefinition {
+            class: number,
+            begun: begun(class, before.translated(), definition.translated()),
+            dropped: [before, &definition].map(|it| it.dropped().to_vec()),
+        })
     }
 
     /// Returns the class of the newest definition and the error, if this program lacks one of its

@@ -18,12 +18,14 @@
 //! it allocates at most a small multiple of the input size.
 
 mod decoder;
+mod old_forms;
 
 pub use decoder::Decoder;
+pub(crate) use old_forms::OldForms;
 
 use super::class::Object;
 use super::definition::{Classes, Definitions};
-use super::heap::{AttributeChecksums, Heap, Pending, Unmigrated};
+use super::heap::{AttributeChecksums, Heap, Pending};
 use super::reference::{Handle, Item, Ref, Server, Target};
 use super::remote::keyed::KeyedServer;
 use super::value::Text;
@@ -86,10 +88,7 @@ pub struct Encoder {
     pub(crate) refuses_externs: bool,
     /// Per-attribute checksums, computed only when the whole state is encoded.
     pub(crate) parts: Option<AttributeChecksums>,
-    /// In a snapshot, the classes whose objects are written as they were before a migration.
-    pub(crate) unmigrated: Unmigrated,
-    /// The references to the definitions that have been written for those classes.
-    unmigrated_places: BTreeMap<u32, usize>,
+    pub(crate) old_forms: OldForms,
 }
 
 /// A position in an encoder's output, to which it can return.
@@ -149,8 +148,7 @@ impl Encoder {
             futures: Vec::new(),
             refuses_externs: false,
             parts: None,
-            unmigrated: Unmigrated::new(),
-            unmigrated_places: BTreeMap::new(),
+            old_forms: OldForms::default(),
         }
     }
 
@@ -372,26 +370,6 @@ impl Encoder {
         is_new
     }
 
-    /// Appends the class and the attributes of an object, if it still needs a migration.
-    #[inline]
-    fn write_unmigrated(&mut self, class: u32, object: &dyn Object) -> bool {
-        let definition = self.unmigrated.get(&class).cloned();
-        let Some(predating) = definition.as_ref().and_then(|it| it.predating()) else {
-            return false;
-        };
-        match self.unmigrated_places.get(&class) {
-            Some(place) => self.out.length(*place),
-            None => {
-                self.out.length(0);
-                self.out.str(&predating.text);
-                let place = self.definitions.define_next(&predating.text);
-                self.unmigrated_places.insert(class, place);
-            }
-        }
-        predating.encode(object, self);
-        true
-    }
-
     /// Appends the referenced objects and all objects reachable from them, and returns the bytes.
     ///
     /// # Errors
@@ -425,7 +403,7 @@ impl Encoder {
             if let Naming::State { .. } = self.naming {
                 self.out.varint(handle.id);
             }
-            if self.write_unmigrated(class, object) {
+            if self.write_old_form(class, object) {
                 continue;
             }
             self.class(class);

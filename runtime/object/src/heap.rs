@@ -67,9 +67,10 @@ use command::{Recording, Undo};
 use ids::Ids;
 use images::AllImages;
 use partition::Selected;
+pub(crate) use slots::Marks;
 use slots::Slots;
 use std::any::TypeId;
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 /// Approximate memory that an object takes in addition to its attributes.
@@ -88,9 +89,11 @@ pub struct Heap<S: ?Sized = dyn Store> {
     /// The classes of the program version that stored this server's data under CMSL release 0.1.0,
     /// by class number. Empty if the program has not been edited since.
     pub(crate) first: Arc<[Arc<Definition>]>,
-    /// The definitions of decoded objects that predate a migration. They count only for a class that
+    /// The definitions of decoded objects that another program has stored. They count only for a class that
     /// `definitions` lacks, because release 0.1.0 has stored its objects.
     undefined: Unmigrated,
+    /// The classes whose objects may hold [dropped values](crate::dropped).
+    pub(crate) holding_dropped: BTreeSet<u32>,
     root: Option<Handle>,
     images: AllImages,
     /// The block for which transactions keep images.
@@ -214,6 +217,7 @@ impl<S: Store + Default> Heap<S> {
             classes,
             first: Arc::new([]),
             undefined: Unmigrated::new(),
+            holding_dropped: BTreeSet::new(),
             root: None,
             images: AllImages::default(),
             preparing: None,

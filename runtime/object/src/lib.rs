@@ -43,6 +43,7 @@ mod control;
 mod definition;
 mod describe;
 pub mod disposal;
+mod dropped;
 pub mod dump;
 mod exception;
 mod external;
@@ -98,6 +99,7 @@ pub use context::{Code, Context, host, print, println, sleep};
 pub use control::{Flow, STATUS_UNCAUGHT, attempt, run_main, several};
 pub use definition::described_class;
 pub use definition::texts_of;
+pub use dropped::Dropped;
 pub use exception::{
     ArithmeticError, AssertionFailed, BadCast, Exception, IndexOutOfRange, InvariantFailed,
     NoSuchElement, NullReference, Outcome, PREDEFINED, PostconditionFailed, PreconditionFailed,

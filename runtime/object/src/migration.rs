@@ -8,8 +8,8 @@
 //! - All objects of a class in one state have had the same migrations: those in the latest definition.
 //! - While a migration is pending, no delta of this program changes a definition, except the one that runs
 //!   all pending migrations.
-//! - A snapshot stores objects that need a migration with their old attributes, so that both the previous
-//!   program and a corrected one can read it.
+//! - A snapshot of a state that needs a migration has all objects in their stored form, with their old and
+//!   [dropped](crate::dropped) attributes, so that both the previous program and a corrected one can read it.
 
 use crate::class::{Attribute, ClassInfo, Object};
 use crate::context::Context;

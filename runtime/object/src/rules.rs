@@ -15,9 +15,9 @@
 use super::Damaged;
 use super::class::{ClassInfo, Object};
 use super::definition::RULES_MARK;
-use super::heap::Heap;
+use super::heap::{Heap, Marks};
 use super::reference::Handle;
-use super::tracer::{trace_object, trace_value};
+use super::tracer::{trace_value, trace_visible};
 use cmsl_base::schema::Type;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -179,16 +179,22 @@ impl Heap {
     /// Returns the objects reachable from the root. Garbage is excluded, because it may violate any
     /// rule.
     fn reachable(&self, copies: &Copies) -> Objects {
-        let mut met = BTreeSet::new();
-        let mut objects = Objects::new();
+        let (mut met, mut objects) = (Marks::default(), Objects::new());
+        // Consecutive objects often have the same class.
+        let mut last: Option<(&str, Option<u32>)> = None;
         let mut open: Vec<Handle> = self.root().into_iter().collect();
         while let Some(handle) = open.pop() {
-            if met.insert(handle.id)
+            if met.insert(handle)
                 && let Some(object) = self.object(*copies.get(&handle.id).unwrap_or(&handle))
-                && let Some(class) = self.class_number(object.class_name())
             {
-                trace_object(object, &mut |next| open.push(next));
-                objects.entry(class).or_default().push(handle);
+                let name = object.class_name();
+                let known = last.filter(|(known, _)| std::ptr::eq(*known, name));
+                let (_, class) =
+                    *last.insert(known.unwrap_or_else(|| (name, self.class_number(name))));
+                if let Some(class) = class {
+                    trace_visible(object, &mut |next| open.push(next));
+                    objects.entry(class).or_default().push(handle);
+                }
             }
         }
         objects

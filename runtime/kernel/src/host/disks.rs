@@ -115,7 +115,9 @@ impl Host {
         let (replica, call) = (self.replicas.get(&server)?, Call::decode(call).ok()?);
         let method = call.method();
         let is_exempt = !call.chain.is_empty() || replica.census().is_some();
-        if is_exempt || is_read_only(method) || is_reserved_method(method) {
+        // A read would wait for the migration, which needs space too.
+        let is_read = is_read_only(method) && !replica.is_migrating();
+        if is_exempt || is_read || is_reserved_method(method) {
             return None;
         }
         let (host, disk) = self.indispensable_short_disk(replica)?;

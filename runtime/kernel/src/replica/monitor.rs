@@ -153,6 +153,7 @@ impl Replica {
         let known = self.class.calls.iter().find(|(_, known)| *known == method);
         match known {
             Some((name, _)) => name,
+            None if method == TICK && self.needs_migration() => "a migration",
             None if method == TICK => "a timer",
             None if cmsl_client::call::atomic::is_of_block(method) => "a call of an atomic block",
             None => "?",

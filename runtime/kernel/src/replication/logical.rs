@@ -52,9 +52,10 @@ const TIMED: Properties = Properties {
 const OTHER_BUILD_ADVICE: &str = "; this replica is waiting, because a different version of the \
                                   program stored calls that only that version can execute. If no \
                                   host runs that version any more, start it once and stop it with \
-                                  SIGTERM while the disk has space for a snapshot. If release \
-                                  0.2.0 stored the calls and the source code is unchanged, start \
-                                  with CMSL_ASSUME_UNCHANGED=1";
+                                  SIGTERM while the disk has space for a snapshot, after \
+                                  `kernel abandon` if a method or a migration is endless. If \
+                                  release 0.2.0 stored the calls and the source code is unchanged, \
+                                  start with CMSL_ASSUME_UNCHANGED=1";
 
 /// The directory's data for one server.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -33,7 +33,7 @@ impl Layout {
         let mut class = present.map_or(class, |it| it.name).to_owned();
         // No load may take such an object as current. It is a stored argument, or its migration has failed.
         let stored = Definition::new(definition, classes, Source::Message);
-        if stored.predating().is_some() {
+        if !stored.pending().is_empty() {
             class.push_str(" (before a migration)");
         }
         Ok(Self { class, attributes })

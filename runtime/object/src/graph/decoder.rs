@@ -14,23 +14,22 @@
 //! its table, because all classes of a hierarchy share one. An object that so far only skipped
 //! references have mentioned is *unplaced*.
 
+mod conversion;
+
 use super::{OMITTED_MAX, tag};
 use crate::Damaged;
-use crate::class::{Attribute, Class, Object};
-use crate::definition::{
-    Conversion, DefaultAttribute, Definition, Definitions, Step, converted, other_migrations,
-    skip_value,
-};
+use crate::class::{Class, Object};
+use crate::definition::{Definition, Definitions, other_migrations, skip_value};
+use crate::dropped::LateHandle;
 use crate::heap::Heap;
-use crate::migration::with_old_mut;
 use crate::reference::{Handle, Item, Ref, Server, Target};
 use crate::remote::keyed::KeyedServer;
 use crate::surplus::UnknownObject;
 use crate::value::{Text, Value};
 use cmsl_base::identity::ServerId;
 use cmsl_base::schema::Type;
-use cmsl_base::wire::{Reader, Wire, WireError, Writer};
-use cmsl_client::call::keyed::{Partitions, check_key};
+use cmsl_base::wire::{Reader, WireError, Writer};
+use cmsl_client::call::keyed::check_key;
 use std::any::TypeId;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -59,6 +58,10 @@ pub struct Decoder<'h> {
     /// Deferred type checks: each object that was referenced before it was decoded, and
     /// the class that it must have or derive from.
     expected: Vec<(Handle, TypeId)>,
+    /// The references in [dropped values](crate::dropped) to objects that are unplaced.
+    late: Vec<(u64, LateHandle)>,
+    /// Those of the dropped collection, optional or tuple that is being decoded.
+    pub(crate) type_arguments: Option<Arc<[Type]>>,
 }
 
 /// The decoding state of a copy.
@@ -92,6 +95,8 @@ impl<'h> Decoder<'h> {
             unplaced: BTreeSet::new(),
             is_defined: has_names,
             expected: Vec::new(),
+            late: Vec::new(),
+            type_arguments: None,
         }
     }
 
@@ -105,6 +110,8 @@ impl<'h> Decoder<'h> {
             unplaced: BTreeSet::new(),
             is_defined,
             expected: Vec::new(),
+            late: Vec::new(),
+            type_arguments: None,
         }
     }
 
@@ -168,18 +175,33 @@ impl<'h> Decoder<'h> {
 
     /// Decodes a reference to a keyed server whose class is `class` or derives from it.
     pub(crate) fn keyed(&mut self, class: TypeId) -> Result<Option<KeyedServer>, Damaged> {
+        let server = self.unchecked_keyed()?;
+        server.map_or(Ok(()), |it| self.check_server(it.class, class))?;
+        Ok(server)
+    }
+
+    pub(crate) fn unchecked_keyed(&mut self) -> Result<Option<KeyedServer>, Damaged> {
         match self.reader.u8()? {
             tag::NULL => Ok(None),
-            tag::KEYED => {
-                let server = KeyedServer {
-                    partitions: self.reader.value()?,
-                    class: self.server_class()?,
-                };
-                self.check_server(server.class, class)?;
-                Ok(Some(server))
-            }
+            tag::KEYED => Ok(Some(KeyedServer {
+                partitions: self.reader.value()?,
+                class: self.server_class()?,
+            })),
             _ => Err(unknown_kind()),
         }
+    }
+
+    /// Decodes the id of an object in a state. Its handle is set once all objects have been decoded.
+    pub(crate) fn late_handle(&mut self) -> Result<(u64, LateHandle), Damaged> {
+        let (id, late) = (
+            self.heap.renumbered(self.reader.varint()?),
+            LateHandle::default(),
+        );
+        match self.resolve_id(id, None)? {
+            Some(handle) => _ = late.set(handle),
+            None => self.late.push((id, Arc::clone(&late))),
+        }
+        Ok((id, late))
     }
 
     fn check_server(&self, number: u32, class: TypeId) -> Result<(), Damaged> {
@@ -254,12 +276,12 @@ impl<'h> Decoder<'h> {
     }
 
     /// Whether this decodes a state in which surplus attributes have been skipped.
-    fn skips(&self) -> bool {
+    pub(crate) fn skips(&self) -> bool {
         self.copies.is_none() && self.heap.skipped.has_any()
     }
 
     /// Decodes one target of a reference. Without a table, an unplaced object stays so, and yields null.
-    fn element(&mut self, tag: u8, table: Option<u16>) -> Result<Ref<()>, Damaged> {
+    pub(crate) fn element(&mut self, tag: u8, table: Option<u16>) -> Result<Ref<()>, Damaged> {
         match tag {
             tag::NULL => Ok(Ref::null()),
             tag::OBJECT => {
@@ -383,6 +405,9 @@ impl<'h> Decoder<'h> {
         if self.pending_objects > 0 {
             return Err(Damaged::new("a referenced object is missing"));
         }
+        for (id, late) in &self.late {
+            _ = self.heap.object_with_id(*id).map(|it| late.set(it));
+        }
         for &(handle, class) in &self.expected {
             if let Some(object) = self.heap.object(handle) {
                 self.check_class(object, class)?;
@@ -424,52 +449,6 @@ impl<'h> Decoder<'h> {
             Some(copies) => &mut copies.definitions,
             None => &mut self.heap.definitions,
         }
-    }
-
-    /// Decodes a class definition that replaces the previous one.
-    pub(crate) fn changed_class(&mut self) -> Result<(), Damaged> {
-        let text = self.reader.str()?;
-        let changed = self.definitions().read_changed(text);
-        // The migration need not edit the objects, so this program would not notice it later.
-        if let Some((class, unfit)) = self.definitions().unknown_migration()
-            && !self.heap.objects_of(class).is_empty()
-        {
-            return Err(unfit);
-        }
-        // In a merge, an earlier delta may have given the new attributes their values.
-        let changed = changed.filter(|_| self.heap.renumbering.is_none());
-        changed.map_or(Ok(()), |changed| self.reset_class_attributes(&changed))
-    }
-
-    /// Resets the attributes in `begun` to their default values in all objects of `class`.
-    pub(crate) fn reset_class_attributes(
-        &mut self,
-        (class, begun): &(u32, Vec<DefaultAttribute>),
-    ) -> Result<(), Damaged> {
-        if begun.is_empty() {
-            return Ok(());
-        }
-        for handle in self.heap.objects_of(*class) {
-            Heap::lend(self, handle, |this, object| {
-                this.reset_attributes(begun, object)
-            })?;
-        }
-        Ok(())
-    }
-
-    /// Resets the attributes in `begun` to their default values.
-    fn reset_attributes(
-        &mut self,
-        begun: &[DefaultAttribute],
-        object: &mut dyn Object,
-    ) -> Result<(), Damaged> {
-        let mut attributes = with_old_mut(object);
-        for (place, bytes) in begun {
-            if let Some(attribute) = attributes.get_mut(*place) {
-                self.with_input(bytes, |from| attribute.decode(from))?;
-            }
-        }
-        Ok(())
     }
 
     /// Decodes an enumerator, and returns its index in `names`.
@@ -517,57 +496,8 @@ impl<'h> Decoder<'h> {
         Ok(first.find(|first| first.number().ok() == number).cloned())
     }
 
-    /// Copies an encoded reference to `to` without resolving it.
-    pub(crate) fn copy_reference(&mut self, to: &mut Writer) -> Result<(), Damaged> {
-        let tag = self.reader.u8()?;
-        if tag != tag::GROUP {
-            return self.copy_item(tag, to);
-        }
-        let count = self.reader.count(1)?;
-        to.u8(tag);
-        to.length(count);
-        for _ in 0..count {
-            let tag = self.reader.u8()?;
-            self.copy_item(tag, to)?;
-        }
-        Ok(())
-    }
-
-    fn copy_item(&mut self, tag: u8, to: &mut Writer) -> Result<(), Damaged> {
-        to.u8(tag);
-        match tag {
-            tag::NULL => {}
-            tag::OBJECT => to.varint(self.reader.varint()?),
-            tag::SERVER | tag::KEY | tag::KEYED => {
-                self.copy_address(tag, to)?;
-                let place = self.reader.varint()?;
-                if place > 0 {
-                    to.varint(place);
-                } else {
-                    let text = self.reader.str()?;
-                    let place = self.definitions().define_next(text);
-                    to.length(place);
-                }
-            }
-            _ => return Err(unknown_kind()),
-        }
-        Ok(())
-    }
-
-    /// Copies the part of a reference to a server that lies between its tag and its class.
-    fn copy_address(&mut self, tag: u8, to: &mut Writer) -> Result<(), Damaged> {
-        match tag {
-            tag::KEYED => Partitions::read(&mut self.reader)?.write(to),
-            _ => to.u64(self.reader.u64()?),
-        }
-        if tag == tag::KEY {
-            to.str(self.key()?);
-        }
-        Ok(())
-    }
-
     /// Runs `read` on `bytes` as if they were the next input, sharing this decoder's state.
-    fn with_input<T>(
+    pub(crate) fn with_input<T>(
         &mut self,
         bytes: &[u8],
         read: impl FnOnce(&mut Decoder<'_>) -> Result<T, Damaged>,
@@ -580,73 +510,13 @@ impl<'h> Decoder<'h> {
             unplaced: std::mem::take(&mut self.unplaced),
             is_defined: self.is_defined,
             expected: std::mem::take(&mut self.expected),
+            late: std::mem::take(&mut self.late),
+            type_arguments: None,
         };
         let result = read(&mut inner);
         (self.copies, self.pending_objects) = (inner.copies, inner.pending_objects);
-        (self.expected, self.unplaced) = (inner.expected, inner.unplaced);
+        (self.expected, self.unplaced, self.late) = (inner.expected, inner.unplaced, inner.late);
         result
-    }
-
-    /// Decodes an argument. `types` are its stored and its declared type, if they differ.
-    pub(crate) fn argument<T: Value>(
-        &mut self,
-        types: Option<&(Type, Type)>,
-    ) -> Result<T, Damaged> {
-        let Some(types) = types else {
-            return T::read(self);
-        };
-        let bytes = converted(types, false, self)?;
-        self.with_input(&bytes, T::read)
-    }
-
-    /// Decodes one attribute, or an edit of it, that was written with a different class definition.
-    pub(crate) fn convert_attribute(
-        &mut self,
-        reading: &Conversion,
-        place: usize,
-        attributes: &mut [&mut dyn Attribute],
-        is_edit: bool,
-    ) -> Result<(), Damaged> {
-        let missing = || Damaged::new("an attribute that was not defined");
-        let (place, types) = match reading.steps.get(place).ok_or_else(missing)? {
-            Step::Dropped(ty) => return skip_value(ty, is_edit, self),
-            Step::Taken(place) => (*place, None),
-            Step::Converted(place, types) => (*place, Some(types)),
-        };
-        let attribute = attributes.get_mut(place).ok_or_else(missing)?;
-        let mut take = |from: &mut Decoder<'_>| {
-            if is_edit {
-                attribute.edit(from)
-            } else {
-                attribute.decode(from)
-            }
-        };
-        match types {
-            None => take(self),
-            Some(types) => {
-                let bytes = converted(types, is_edit, self)?;
-                self.with_input(&bytes, take)
-            }
-        }
-    }
-
-    /// Decodes an object that was written with a different class definition.
-    fn converted_object(
-        &mut self,
-        reading: &Conversion,
-        object: &mut dyn Object,
-    ) -> Result<(), Damaged> {
-        let mut attributes = with_old_mut(object);
-        for place in 0..reading.steps.len() {
-            self.convert_attribute(reading, place, &mut attributes, false)?;
-        }
-        // For a state, `Heap::review` adds the warnings later, since the rest of the log may still
-        // change these objects.
-        if self.copies.is_some() {
-            let warnings = reading.warnings.iter();
-            warnings.for_each(|warning| self.heap.warnings.add(warning));
-        }
-        self.reset_attributes(&reading.new, object)
     }
 
     fn object(&mut self) -> Result<Box<dyn Object>, Damaged> {
@@ -669,13 +539,12 @@ impl<'h> Decoder<'h> {
             && let Some(reading) = definition.reading()?
         {
             self.heap.skipped.note(definition)?;
-            if reading.predating.is_some() {
-                match &mut self.copies {
-                    Some(copies) => copies
-                        .unmigrated
-                        .push((copies.begun - 1, Arc::clone(definition))),
-                    None => self.heap.note_unmigrated(definition.number()?, definition),
+            match &mut self.copies {
+                Some(_) if reading.pending.is_empty() => {}
+                Some(copies) => {
+                    (copies.unmigrated).push((copies.begun - 1, Arc::clone(definition)))
                 }
+                None => self.heap.note_outdated(definition.number()?, definition),
             }
             self.converted_object(reading, &mut *object)?;
             return Ok(object);

@@ -418,9 +418,15 @@ impl Heap {
     }
 
     pub(crate) fn discard_oldest_undo(&mut self) {
-        if let Some(Undo { mut saved, .. }) = self.undo.pop_front() {
+        if let Some(Undo {
+            mut saved, defined, ..
+        }) = self.undo.pop_front()
+        {
             let cost = saved.len();
             disposal::limit(&mut saved, cost);
+            if !self.holding_dropped.is_empty() && defined < self.definitions.count() {
+                self.release_dropped();
+            }
         }
     }
 

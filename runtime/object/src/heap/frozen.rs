@@ -8,7 +8,7 @@ use super::images::AllImages;
 use super::{DEFINED, Heap, Unmigrated};
 use crate::class::Object;
 use crate::definition::{Classes, Definitions};
-use crate::graph::Encoder;
+use crate::graph::{Encoder, OldForms};
 use crate::reference::{Handle, Ref};
 use crate::table::AnyTable;
 use cmsl_base::wire::{Writer, checksum_from};
@@ -49,7 +49,8 @@ pub(crate) struct Committed {
     /// index. Only the first `defined` of them are committed.
     definitions: Definitions,
     defined: usize,
-    unmigrated: Unmigrated,
+    /// If the state needs a migration, all classes that another program has stored.
+    outdated: Unmigrated,
     classes: Arc<Classes>,
 }
 
@@ -80,7 +81,10 @@ impl Heap {
             next_id: oldest.map_or(self.allocator.next_id, |oldest| oldest.first_new),
             definitions: self.definitions.clone(),
             defined,
-            unmigrated: self.unmigrated_at(defined),
+            outdated: match self.unmigrated_at(defined).is_empty() {
+                true => Unmigrated::new(),
+                false => self.outdated_at(defined),
+            },
             classes: Arc::clone(&self.classes),
         }
     }
@@ -92,17 +96,17 @@ impl Committed {
         out.u8(DEFINED);
         out.varint(self.next_id);
         self.definitions.write_first(self.defined, &mut out);
-        self.write(out).0
+        self.write(out, true).0
     }
 
     /// Encodes only the objects. The bytes are the same on every replica.
     pub(crate) fn objects(&self) -> Vec<u8> {
-        self.write(Writer::new()).0
+        self.write(Writer::new(), false).0
     }
 
     /// Returns the hash, the size and the per-attribute checksums of the encoded objects.
     pub(crate) fn digest(&self) -> Digest {
-        let (objects, parts) = self.write(Writer::new());
+        let (objects, parts) = self.write(Writer::new(), false);
         let (hash, bytes) = (hash(&objects), objects.len() as u64);
         large::free(objects);
         Digest {
@@ -113,8 +117,12 @@ impl Committed {
     }
 
     /// Appends the objects to `out`. Returns no bytes if the state cannot be encoded.
-    fn write(&self, out: Writer) -> (Vec<u8>, AttributeChecksums) {
-        let new_encoder = || Encoder::state(0, Definitions::none(&self.classes));
+    fn write(&self, out: Writer, is_snapshot: bool) -> (Vec<u8>, AttributeChecksums) {
+        let new_encoder = || {
+            let mut encoder = Encoder::state(0, Definitions::none(&self.classes));
+            encoder.old_forms = OldForms::new(&self.outdated, is_snapshot);
+            encoder
+        };
         let (mut encoder, prefix_bytes) = (new_encoder(), out.len());
         *encoder.out() = out;
         if !thread::is_low_priority() {
@@ -137,7 +145,6 @@ impl Committed {
 
     fn encode(&self, encoder: &mut Encoder) -> (Vec<u8>, AttributeChecksums) {
         encoder.parts = Some(AttributeChecksums::default());
-        encoder.unmigrated.clone_from(&self.unmigrated);
         encoder.reference::<()>(&self.root.map_or_else(Ref::null, Ref::local));
         self.images.write(encoder);
         let count = Cell::new(0_u32);

@@ -7,7 +7,6 @@ use crate::Damaged;
 use crate::class::Object;
 use crate::definition::{Definition, Definitions, Source, skip_value};
 use crate::graph::{Decoder, END_OF_VALUES};
-use crate::migration::with_old_mut;
 use crate::reference::Handle;
 use cmsl_base::wire::Reader;
 use std::sync::Arc;
@@ -186,7 +185,7 @@ fn perform_edit(
         .ok_or_else(missing_object)?;
     Heap::lend(decoder, handle, |decoder, object| {
         if let Some(reading) = reading {
-            return decoder.convert_attribute(reading, field, &mut with_old_mut(object), true);
+            return decoder.converted_edit(reading, field, object);
         }
         let (mut result, mut number) = (None, 0);
         object.all_mut(&mut |attribute| {

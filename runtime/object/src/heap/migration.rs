@@ -1,13 +1,15 @@
 //! Finds the objects that still need [migrations](crate::migration).
 
-use super::Heap;
 use super::command::{CLASS, Writes};
+use super::{Heap, Marks};
 use crate::class::ClassInfo;
 use crate::definition::Definition;
+use crate::disposal;
 use crate::migration::Migration;
 use crate::reference::Handle;
-use crate::tracer::trace_object;
-use std::collections::{BTreeMap, BTreeSet};
+use crate::tracer::trace_visible;
+use std::collections::BTreeMap;
+use std::mem::take;
 use std::sync::Arc;
 
 /// The stored definitions that predate a migration, by class number.
@@ -25,8 +27,37 @@ impl Heap {
             let stored = self.definitions.latest(class, defined);
             Some((class, stored.or_else(|| self.undefined.get(&class))?))
         });
-        let pending = latest.filter(|(_, it)| it.predating().is_some());
+        let pending = latest.filter(|(_, it)| !it.pending().is_empty());
         pending.map(|(class, it)| (class, Arc::clone(it))).collect()
+    }
+
+    /// Returns all classes that another program has stored, in the state that had this many definitions.
+    pub(super) fn outdated_at(&self, defined: usize) -> Unmigrated {
+        let mut latest = self.undefined.clone();
+        latest.extend(self.definitions.classes().filter_map(|class| {
+            Some((class, Arc::clone(self.definitions.latest(class, defined)?)))
+        }));
+        latest.retain(|_, it| it.conversion().is_some());
+        latest
+    }
+
+    /// Frees the values of dropped attributes that neither the committed state nor a later one has.
+    pub(super) fn release_dropped(&mut self) {
+        for class in self.holding_dropped.clone() {
+            let current = self.current_definitions(class);
+            if current.is_empty() || current.iter().any(|it| !it.dropped().is_empty()) {
+                continue;
+            }
+            self.holding_dropped.remove(&class);
+            let mut released = Vec::new();
+            for handle in self.objects_of(class) {
+                let table = self.table_mut(handle.table);
+                let object = table.set_writable(handle, false);
+                released.extend(object.and_then(|it| it.dropped_values_mut().map(take)));
+            }
+            disposal::limit(&mut released, usize::MAX);
+            self.collect_soon();
+        }
     }
 
     /// Whether the committed state needs a migration.
@@ -42,29 +73,27 @@ impl Heap {
     ) -> Vec<(ClassInfo, &'static Migration)> {
         let class = definition.number().ok().and_then(|it| self.class_at(it));
         let all = class.map_or_else(Vec::new, ClassInfo::all_migrations);
-        let pending = definition
-            .predating()
-            .into_iter()
-            .flat_map(|it| &it.pending);
+        let pending = definition.pending().iter();
         pending
             .filter_map(|index| all.get(*index).copied())
             .collect()
     }
 
-    /// Notes the definition of a decoded object that predates a migration.
-    pub(crate) fn note_unmigrated(&mut self, class: u32, definition: &Arc<Definition>) {
+    /// Notes the definition of a decoded object that another program has stored.
+    pub(crate) fn note_outdated(&mut self, class: u32, definition: &Arc<Definition>) {
         (self.undefined.entry(class)).or_insert_with(|| Arc::clone(definition));
     }
 
     /// Returns the objects of these classes that `start` leads to, oldest first, each with its class.
     pub(crate) fn reachable_of(&self, start: Handle, classes: &Unmigrated) -> Vec<(Handle, u32)> {
-        let (mut met, mut open, mut found) = (BTreeSet::from([start.id]), vec![start], Vec::new());
+        let (mut met, mut open, mut found) = (Marks::default(), vec![start], Vec::new());
+        met.insert(start);
         while let Some(handle) = open.pop() {
             let Some(object) = self.object(handle) else {
                 continue;
             };
-            trace_object(object, &mut |next| {
-                open.extend(met.insert(next.id).then_some(next));
+            trace_visible(object, &mut |next| {
+                open.extend(met.insert(next).then_some(next));
             });
             let class = self.class_number(object.class_name());
             found.extend(

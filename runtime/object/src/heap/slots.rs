@@ -64,12 +64,12 @@ impl Slots {
 
 /// A set of objects.
 #[derive(Default)]
-pub(super) struct Marks(Vec<Vec<u64>>);
+pub(crate) struct Marks(Vec<Vec<u64>>);
 
 impl Marks {
     /// Returns whether the object was not marked before.
     #[inline]
-    pub(super) fn insert(&mut self, handle: Handle) -> bool {
+    pub(crate) fn insert(&mut self, handle: Handle) -> bool {
         let (table, (index, bit)) = (usize::from(handle.table), bit_of(handle.slot));
         if self.0.get(table).is_none_or(|words| words.len() <= index) {
             self.grow(table, index);

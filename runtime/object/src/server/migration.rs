@@ -4,7 +4,8 @@
 //! delta and takes it back. Each tick then *stages* one piece of it in the agenda, and the last one applies
 //! all pieces. Until then, the objects and their definitions are those of the previous program.
 //!
-//! If all replicas execute, no delta is sent, and the first command of any kind migrates the state.
+//! If all replicas execute, no delta is sent, and the first command of any kind migrates the state. After a
+//! failure, only ticks try again. A tick that migrates runs nothing else, so it is endless only if a migration is.
 
 mod run;
 
@@ -80,10 +81,14 @@ impl Replica {
             .agendas
             .live()
             .and_then(|it| it.migration_failure(environment.code));
-        let failure = failure.filter(|it| it.retry_at.is_none_or(|at| environment.now < at));
+        let is_retry = |at| environment.now >= at && (is_tick || has_leader(environment));
+        let failure = failure.filter(|it| !it.retry_at.is_some_and(is_retry));
         let execution = match failure.map(|it| it.message.clone()) {
             Some(message) => self.refuse_unmigrated(&message),
-            None if !has_leader(environment) => self.migrate_here(environment)?,
+            None if !has_leader(environment) => match self.migrate_here(environment) {
+                None if is_tick => self.nothing(Vec::new()),
+                refusal => refusal?,
+            },
             None if !self.is_current() => {
                 self.has_unmigrated_objects().then_some(())?;
                 self.refuse_unmigrated(
@@ -229,11 +234,18 @@ impl Replica {
 
     /// Keeps an endless migration from blocking the server again at once.
     pub(super) fn abandon_migration(&mut self, is_tick: bool, environment: &Environment) {
-        // A leader migrates only in ticks. Any other call is an interrupted method of the previous program.
-        if self.is_unmigrated() && (is_tick || !has_leader(environment)) {
-            let message = "an operator has abandoned the migration";
-            self.record_migration_failure(message, Some(ABANDONED_DELAY), environment);
-        }
+        let (message, delay) = match is_tick {
+            _ if !self.is_unmigrated() => return,
+            true => ("an operator has abandoned the migration", ABANDONED_DELAY),
+            // A leader migrates only in ticks. This is an interrupted method of the previous program.
+            false if has_leader(environment) => return,
+            // The call's own method may have been the endless one, so a tick tries at once.
+            false => (
+                "an operator has abandoned the call that ran the migration",
+                0,
+            ),
+        };
+        self.record_migration_failure(message, Some(delay), environment);
     }
 
     fn record_migration_failure(

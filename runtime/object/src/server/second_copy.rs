@@ -98,7 +98,7 @@ impl Replica {
 
     /// Checks the parts of the current command's delta that precede the objects.
     pub(super) fn check_command(&self, delta: &[u8]) {
-        if self.keeps_second_copy() && delta != super::INSTALLATION {
+        if self.keeps_second_copy() && delta != super::loading::INSTALLATION {
             let read = Header::split(delta)
                 .and_then(|(_, rest)| Reply::in_delta(rest))
                 .and_then(|(_, rest)| split_changes(rest))

@@ -22,7 +22,12 @@ impl Replica {
         (agenda.filter(|_| self.attendant.needs_migration)?).migration_failure(self.class.code)
     }
 
-    pub(in crate::replica) fn is_migrating(&self) -> bool {
+    pub(in crate::replica) fn needs_migration(&self) -> bool {
+        self.attendant.needs_migration
+    }
+
+    /// Whether calls wait for a migration.
+    pub(crate) fn is_migrating(&self) -> bool {
         self.attendant.needs_migration && self.migration_failure().is_none()
     }
 

@@ -1,0 +1,59 @@
+//! Encodes the objects of a state that needs a [migration](crate::migration) as the previous program has
+//! stored them.
+
+use super::Encoder;
+use crate::class::Object;
+use crate::dropped::DroppedAttribute;
+use crate::heap::Unmigrated;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+#[derive(Default)]
+pub(crate) struct OldForms {
+    classes: Unmigrated,
+    has_dropped: bool,
+    /// The references to the definitions that have been written for each class, with their dropped attributes.
+    written: BTreeMap<u32, Vec<(Vec<Arc<DroppedAttribute>>, usize)>>,
+}
+
+impl OldForms {
+    /// Only a snapshot has the dropped values, and the old form of the classes that need no migration.
+    pub fn new(outdated: &Unmigrated, is_snapshot: bool) -> Self {
+        let mut classes = outdated.clone();
+        classes.retain(|_, it| is_snapshot || !it.pending().is_empty());
+        Self {
+            classes,
+            has_dropped: is_snapshot,
+            written: BTreeMap::new(),
+        }
+    }
+}
+
+impl Encoder {
+    /// Appends the class and the attributes of an object, and returns true, if its class has an old form.
+    #[inline]
+    pub(super) fn write_old_form(&mut self, class: u32, object: &dyn Object) -> bool {
+        let definition = self.old_forms.classes.get(&class).cloned();
+        let Some(conversion) = definition.as_ref().and_then(|it| it.conversion()) else {
+            return false;
+        };
+        let values = (object.dropped_values()).filter(|_| self.old_forms.has_dropped);
+        let held = values.iter().flat_map(|it| it.held(&conversion.dropped));
+        let written = self.old_forms.written.entry(class).or_default();
+        match written.iter().find(|it| it.0.iter().eq(held.clone())) {
+            Some((_, place)) => self.out.length(*place),
+            None => {
+                let held = Vec::from_iter(held.cloned());
+                let text = conversion.form.text(&held);
+                self.out.length(0);
+                self.out.str(&text);
+                written.push((held, self.definitions.define_next(&text)));
+            }
+        }
+        conversion.form.encode(object, self);
+        if let Some(values) = values {
+            values.encode(&conversion.dropped, self);
+        }
+        true
+    }
+}
