@@ -286,6 +286,7 @@ fn logical_server_recovers_after_its_hosts_stopped_in_an_endless_migration() {
         shop.0.logs().contains(advice).then_some(())
     });
     restart_all(&mut shop, &SECOND);
+    shop.0.await_method("shop", "a migration");
     shop.0.abandon(&SECOND, "a");
     restart_all(&mut shop, &THIRD);
     let expected = SHOWN[2].replace("Ada/Lovelace", "endless/loop");
@@ -326,12 +327,12 @@ fn migration_waits_for_disk_space_and_its_result_can_be_rescued() {
     shop.0.set_variable("CMSL_DISK_RESERVE_MIB", "1000000000");
     shop.0.start_all(&THIRD);
     shop.1.clone_from(&THIRD);
+    // A call that came before the host had read the state would wait until there is space.
+    until("the states of all five replicas", || {
+        (shop.0.logs().matches("`drop scrap`").count() >= 5).then_some(())
+    });
     for kind in kinds {
-        // A call that came before the host had read the state would wait until there is space.
-        until("the stored state", || {
-            (shop.0.logs().matches("`drop scrap`").count() >= 5).then_some(())
-        });
-        let shown = shop.says(&format!("show {kind}"));
+        let shown = run(shop.0.client_of(&THIRD, &format!("show {kind}"))).stderr;
         assert!(shown.contains("of free disk space"), "{kind}: {shown}");
     }
     shop.0.kill_all();
