@@ -28,12 +28,14 @@ impl Emitter<'_> {
         let docs = documentation(&item.documentation);
         let mut declared = TokenStream::new();
         let variants = &self.names.variants[id.index()];
+        let mut implied = Some(0);
         for ((variant, name), position) in item.variants.iter().zip(variants).zip(0..) {
             let docs = documentation(&variant.documentation);
             let default = (position == 0).then(|| quote!(#[default]));
             let number = number(variant.value);
             // Rust's derived `Ord` compares discriminants, which matches the order in CMSL.
-            let value = (variant.value != position).then(|| quote!(= #number));
+            let value = (implied != Some(variant.value)).then(|| quote!(= #number));
+            implied = variant.value.checked_add(1);
             declared.extend(quote!(#docs #default #name #value,));
         }
         let derives = self.derives.attribute();

@@ -37,6 +37,9 @@ pub(super) fn of_classes(checker: &Checker<'_>, text: &Text<'_>) -> Vec<u64> {
             node.hash.text(&variant.name);
             node.hash.number(variant.value.cast_unsigned());
         }
+        if was_misordered(&Vec::from_iter(item.variants.iter().map(|it| it.value))) {
+            node.hash.text("ordered by number");
+        }
         node
     }));
     let typedefs = program.typedefs.iter().zip(&checker.typedef_sources);
@@ -46,6 +49,25 @@ pub(super) fn of_classes(checker: &Checker<'_>, text: &Text<'_>) -> Vec<u64> {
     let mut hashes = transitive_hashes(nodes);
     hashes.truncate(program.classes.len());
     hashes
+}
+
+/// Whether release 0.3.0 gave an enum with these numbers another order. It took a number that equals its position
+/// for the previous one plus 1. Such code behaves differently now, so it must not replay that release's calls.
+fn was_misordered(numbers: &[i64]) -> bool {
+    let mut ranks: Vec<(i128, i64)> = Vec::new();
+    for (&number, position) in numbers.iter().zip(0..) {
+        let next = ranks.last().map_or(0, |(rank, _)| rank + 1);
+        ranks.push((
+            if number == position {
+                next
+            } else {
+                number.into()
+            },
+            number,
+        ));
+    }
+    ranks.sort_unstable();
+    !ranks.is_sorted_by_key(|(_, number)| number)
 }
 
 /// Builds the nodes. Classes come first; each `usize` field is the index of the first node of that
@@ -225,4 +247,14 @@ fn names_one_class(tokens: &[Token<'_>], position: usize) -> bool {
         (before(start, 2), before(start, 1)),
         (_, Some("new" | "server")) | (Some("catch"), Some("("))
     )
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn only_enums_whose_order_was_wrong_get_a_new_fingerprint() {
+        let numbers: [&[i64]; 5] = [&[0, 1, 2], &[5, 6, 3], &[-7, 1, 9], &[5, 1], &[-7, 1, -3]];
+        let expected = [false, false, false, true, true];
+        assert_eq!(numbers.map(super::was_misordered), expected);
+    }
 }
