@@ -278,6 +278,34 @@ fn bad_line_is_named_and_nothing_is_loaded() {
             .contains("line 1: the text is not UTF-8")
     );
     assert!(site.refusal("", "").contains("the dump is empty"));
+    let line = |number: usize| format!("{}\n", dump.lines().nth(number - 1).unwrap());
+    let (server, root, timer) = (line(2), line(3), line(10));
+    for (old, new, why) in [
+        (
+            &server,
+            server.repeat(2),
+            "line 3: server 1 is declared twice",
+        ),
+        (
+            &root,
+            root.clone() + &server,
+            "line 4: all servers must directly follow the header",
+        ),
+        (
+            &root,
+            root.clone() + &replaced(&root, "\"id\":1,", "\"id\":99,"),
+            "line 4: the server already has a root",
+        ),
+        (
+            &root,
+            replaced(&root, "\"server\":1,", "\"server\":7,"),
+            "line 3: no line declares server 7",
+        ),
+        (&timer, timer.repeat(2), "line 11: another timer has the id"),
+    ] {
+        let refused = site.refusal(replaced(&dump, old, &new), "--name copy --start-timers");
+        assert!(refused.contains(why), "{refused}");
+    }
     assert_eq!(site.server_count(), 1);
 
     let edited = format!("\u{feff}{}", dump.replace('\n', "\r\n \r\n\n"));

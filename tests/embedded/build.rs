@@ -28,8 +28,16 @@ fn with_servers(source: &str) -> String {
     text
 }
 
-/// Compiles a program after `expand` has added to it. Shows no warnings.
-fn compile_expanded(source: &str, name: &str, expand: fn(&str) -> String) {
+/// Returns the lines of a program that do not end with `comment`.
+fn without(source: &str, comment: &str) -> String {
+    let lines = source.lines().filter(|line| !line.ends_with(comment));
+    Vec::from_iter(lines).join("\n")
+}
+
+/// Compiles a program after `expand` has edited it, for `include!(file)`. Shows no warnings.
+fn compile_expanded(source: &str, file: &str, expand: fn(&str) -> String) {
+    // Two versions of a program have the same name, so each is included in a module named `file`.
+    let name = file.rsplit('_').next().unwrap_or(file);
     let mut read = |path: &Path| {
         let text = std::fs::read_to_string(path)?;
         println!("cargo::rerun-if-changed={}", path.display());
@@ -38,12 +46,22 @@ fn compile_expanded(source: &str, name: &str, expand: fn(&str) -> String) {
     let module = cmsl_codegen::build::Options::new().module(Path::new(source), name, &mut read);
     let folder = PathBuf::from(std::env::var_os("OUT_DIR").expect("cargo sets OUT_DIR"));
     let text = module.unwrap_or_else(|why| panic!("{why}")).text;
-    std::fs::write(folder.join(format!("{name}.module.rs")), text).expect("OUT_DIR is writable");
+    let text = match name == file {
+        true => text,
+        false => text.replace(
+            &format!("crate::{name}"),
+            &format!("crate::migration::{file}::{name}"),
+        ),
+    };
+    std::fs::write(folder.join(format!("{file}.module.rs")), text).expect("OUT_DIR is writable");
 }
 
 fn main() {
     compile_expanded("benches/kernels/kernels.cmsl", "kernels", with_servers);
     compile_expanded("tests/read_back/stored.cmsl.in", "stored", types::expand);
+    let purse = "tests/service/purse.cmsl";
+    compile_expanded(purse, "old_purse", |it| without(it, "// new"));
+    compile_expanded(purse, "new_purse", |it| without(it, "// old"));
     cmsl_codegen::build::compile("benches/postgres/tally.cmsl");
     cmsl_codegen::build::compile("src/store.cmsl");
     cmsl_codegen::build::compile("tests/values.cmsl");

@@ -6,6 +6,7 @@
 
 mod depot;
 mod futures;
+mod new_types;
 mod remainders;
 mod rescue;
 mod upgrade;

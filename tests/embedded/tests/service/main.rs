@@ -11,6 +11,7 @@ mod documented;
 mod hosts;
 mod keyed;
 mod lanes;
+mod migration;
 mod observed;
 mod parsers;
 mod reads_any;
