@@ -268,6 +268,26 @@ fn failed_migration_keeps_dropped_and_renamed_attributes() {
     assert_eq!(search(&Shop(restored, SECOND.clone())), expected);
 }
 
+#[test]
+fn upgraded_follower_holds_a_dropped_attribute_while_the_previous_program_leads() {
+    let mut shop = Shop::start(&FIRST);
+    assert_eq!(shop.says("count"), "1");
+    for (program, count) in [(&*SECOND, "2"), (&*SECOND, "3"), (&*FIRST, "4")] {
+        shop.restart(2, program);
+        assert_eq!(shop.says("count"), count);
+        until("a snapshot on each host", || {
+            shop.kernel(&FIRST, "compact").status.filter(|it| *it == 0)
+        });
+    }
+    shop.0.elect("shed", 2);
+    assert_eq!(shop.says("count"), "5");
+    let logs = shop.0.logs();
+    assert!(
+        !logs.contains("damaged") && !logs.contains("diverged"),
+        "{logs}"
+    );
+}
+
 /// Only the faulty program knows that its logged call has not finished, so that program must abandon it.
 #[test]
 fn logical_server_recovers_after_its_hosts_stopped_in_an_endless_migration() {

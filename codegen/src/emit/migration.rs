@@ -5,10 +5,10 @@ use quote::quote;
 
 use super::Emitter;
 use super::literal::{number, string};
-use crate::ir::{Class, ClassId, Migration};
+use crate::ir::{ClassId, Migration};
 
 impl Emitter<'_> {
-    /// Returns the field in which a class holds its dropped values until the migrations of a state have run.
+    /// Returns the field in which a class holds its dropped values until this program changes the state.
     /// In a hierarchy, the topmost class with a `drop` has it.
     pub(super) fn dropped_field(&self, id: ClassId) -> Option<&Ident> {
         (self.holder_of_dropped(id) == Some(id)).then(|| &self.names.dropped[id.index()])
@@ -17,9 +17,7 @@ impl Emitter<'_> {
     fn holder_of_dropped(&self, id: ClassId) -> Option<ClassId> {
         let program = self.program;
         let drops = |id: &ClassId| program.class(*id).former.iter().any(|it| it.1.is_none());
-        let holder = program.ancestry(id).filter(drops).last()?;
-        let mut migrations = program.classes.iter().flat_map(Class::migration_methods);
-        migrations.next().map(|_| holder)
+        program.ancestry(id).filter(drops).last()
     }
 
     /// Generates the methods of `Class` that return this field.
@@ -43,7 +41,7 @@ impl Emitter<'_> {
         let class = self.program.class(id);
         let dropped = self.dropped_field(id).map(|name| {
             quote! {
-                /// The stored values of the dropped attributes, until all migrations have run.
+                /// The stored values of the dropped attributes, until this program changes the state.
                 pub #name: cmsl_runtime::object::Dropped,
             }
         });

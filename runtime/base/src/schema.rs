@@ -42,6 +42,9 @@ pub struct Present<'a> {
     pub line: Vec<&'a str>,
 }
 
+/// The type with which an attribute is stored if a `drop` has discarded its value.
+pub const DISCARDED: &str = "void";
+
 /// The conversion of one stored attribute. The number is the attribute's index in the current class.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Step {
@@ -132,6 +135,11 @@ impl Misfit {
                 format!("class `{class}` was stored with `{was} {name}`, which it no longer has")
             }
             Self::Changed {
+                class, name, was, ..
+            } if was == DISCARDED => {
+                format!("class `{class}` was stored after a `drop` had discarded `{name}`")
+            }
+            Self::Changed {
                 class,
                 name,
                 was,
@@ -172,6 +180,9 @@ impl Misfit {
                 "write `was {name}` after the attribute that holds these values now, or `drop \
                  {name};` in the class to discard them, or convert them in a `migration`"
             ),
+            Self::Changed { was, .. } if was == DISCARDED => {
+                "keep the `drop`, or restore a backup from before it".to_owned()
+            }
             Self::Changed { name, .. } if migration::old_attribute(name).is_some() => {
                 "give the parameter the type with which the attribute was stored".to_owned()
             }

@@ -17,6 +17,7 @@
 
 mod classes;
 mod form;
+mod narrowing;
 mod origin;
 mod types;
 

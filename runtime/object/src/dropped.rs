@@ -1,19 +1,21 @@
-//! The values of dropped attributes, which an object holds until the migrations of its state have run.
+//! The values of dropped attributes, which an object holds until this program first changes its state.
 //!
-//! A migration that fails must leave the whole state as it was, for the previous program or a corrected one. So
-//! in a program with migrations, each class with a `drop` has a field of type [`Dropped`].
+//! Until then, the previous program may lead, and edit these values or the objects that they refer to. It may also
+//! come back, for example after a failed migration, and read this replica's snapshot. So each class with a `drop`
+//! has a field of type [`Dropped`].
 //!
 //! Invariants:
-//! - Only snapshots of a state that needs a migration contain these values. Hashes, dumps and methods never see
-//!   them, because a replica may have discarded them under an earlier program.
+//! - Only snapshots contain these values. Hashes, dumps and methods never see them, because a replica may have
+//!   discarded them under an earlier release.
 //! - A value counts only while the latest definition of its class has the attribute.
+//! - A snapshot gives a missing value the type `void`, so that the previous program refuses it instead of reading 0.
 
 mod reference;
 mod untyped;
 
 use crate::definition::{Definitions, converted, default_value, skip_value};
 use crate::{Damaged, Decoder, Encoder, Tracer};
-use cmsl_base::schema::{Declared, Type};
+use cmsl_base::schema::{DISCARDED, Declared, Type};
 use cmsl_base::wire::Writer;
 pub(crate) use reference::LateHandle;
 use std::sync::Arc;
@@ -37,6 +39,14 @@ impl DroppedAttribute {
             spelling: stored.is.to_owned(),
             ty,
         })
+    }
+
+    /// Returns the declaration for an object that has no value.
+    pub fn missing(&self) -> Declared<'_> {
+        Declared {
+            is: DISCARDED,
+            ..self.declared()
+        }
     }
 
     pub fn declared(&self) -> Declared<'_> {
@@ -121,18 +131,18 @@ impl Dropped {
         Ok(())
     }
 
-    /// Returns those of the `stored` attributes whose values the object holds, with the types of the values.
-    pub(crate) fn held<'a>(
-        &'a self,
-        stored: &'a [Arc<DroppedAttribute>],
-    ) -> impl Iterator<Item = &'a Arc<DroppedAttribute>> + Clone {
-        let attributes = self.0.iter().map(|(attribute, _)| attribute);
-        attributes.filter(|it| it.is_among(stored))
+    fn find(&self, stored: &DroppedAttribute) -> Option<&(Arc<DroppedAttribute>, Untyped)> {
+        self.0.iter().find(|it| it.0.is(stored))
     }
 
-    /// Encodes the values of the `held` attributes.
+    /// Returns the attribute with the type of the value that the object holds.
+    pub(crate) fn held(&self, stored: &DroppedAttribute) -> Option<&Arc<DroppedAttribute>> {
+        self.find(stored).map(|(attribute, _)| attribute)
+    }
+
+    /// Encodes the values that the object holds for these attributes.
     pub(crate) fn encode(&self, stored: &[Arc<DroppedAttribute>], out: &mut Encoder) {
-        let held = self.0.iter().filter(|it| it.0.is_among(stored));
+        let held = stored.iter().filter_map(|it| self.find(it));
         held.for_each(|(_, value)| value.0.encode(out));
     }
 

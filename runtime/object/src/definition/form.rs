@@ -1,24 +1,23 @@
-//! The form in which a snapshot stores objects while their state needs a migration: as the previous program
-//! has stored them.
+//! The form in which the previous program has stored the objects of a class, for a snapshot that it must read.
 
 use super::Step;
+use super::narrowing::narrowed;
 use super::origin::text;
 use crate::class::Object;
-use crate::dropped::DroppedAttribute;
 use crate::graph::Encoder;
 use crate::migration::with_old;
-use cmsl_base::schema::{Declared, Present};
-use std::sync::Arc;
+use cmsl_base::schema::{Declared, Present, Type};
 
-/// A stored definition, without dropped attributes and with widened types.
+/// A stored definition, without its dropped attributes.
 #[derive(Debug)]
 pub(crate) struct Form {
     name: String,
     /// The class, the name and the type of each attribute.
     attributes: Vec<[String; 3]>,
     applied: Vec<(String, String)>,
-    /// For each of `attributes`, its index among the attributes and old attributes of an object.
-    places: Vec<usize>,
+    /// For each of `attributes`, its index among the attributes and old attributes of an object, and its stored
+    /// and current type if they differ.
+    places: Vec<(usize, Option<(Type, Type)>)>,
 }
 
 impl Form {
@@ -30,8 +29,14 @@ impl Form {
             .zip(steps)
             .filter_map(|(was, step)| {
                 let place = step.place()?;
-                let is = class.attributes.get(place)?.is;
-                Some((place, [was.class, was.name, is].map(str::to_owned)))
+                let types = match step {
+                    Step::Converted(_, types) => Some(types.clone()),
+                    Step::Taken(_) | Step::Dropped(_) => None,
+                };
+                Some((
+                    (place, types),
+                    [was.class, was.name, was.is].map(str::to_owned),
+                ))
             });
         let (places, attributes) = kept.unzip();
         let applied = stored.applied.iter();
@@ -44,19 +49,28 @@ impl Form {
     }
 
     /// Returns the definition of objects in this form, whose last attributes are `dropped`.
-    pub fn text(&self, dropped: &[Arc<DroppedAttribute>]) -> String {
+    pub fn text<'a>(&'a self, dropped: impl Iterator<Item = Declared<'a>>) -> String {
         let kept = self.attributes.iter();
         let kept = kept.map(|[class, name, is]| Declared { class, name, is });
         let applied = Vec::from_iter(self.applied.iter().map(|it| (&*it.0, &*it.1)));
-        let dropped = dropped.iter().map(|it| it.declared());
         text(&self.name, kept.chain(dropped), &applied)
     }
 
     /// Encodes the attributes of an object, except the dropped ones.
     pub fn encode(&self, object: &dyn Object, out: &mut Encoder) {
         let all = with_old(object);
-        let kept = self.places.iter().filter_map(|place| all.get(*place));
-        kept.for_each(|attribute| attribute.encode(out));
+        for (place, types) in &self.places {
+            let start = out.out().len();
+            all[*place].encode(out);
+            // A full encoder has left out the rest of the value, and its output is discarded.
+            if let Some((was, is)) = types.as_ref().filter(|_| !out.is_full()) {
+                let stored = narrowed(is, was, &out.out().as_slice()[start..]);
+                out.out().truncate(start);
+                out.out().raw(
+                    &stored.expect("a value that no method has changed should fit its stored type"),
+                );
+            }
+        }
     }
 }
 

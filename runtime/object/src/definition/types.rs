@@ -7,7 +7,7 @@
 use crate::value::edit::{self, APPEND, END, SET, SEVERAL, content, keyed, list};
 use crate::{Damaged, Decoder};
 use cmsl_base::schema::{Kind, Type, place_of, whole};
-use cmsl_base::wire::Writer;
+use cmsl_base::wire::{Reader, Writer};
 
 /// Returns the default value of type `was`, encoded as type `is`. The two are the same attribute's
 /// type in different versions of the program.
@@ -87,7 +87,7 @@ pub(crate) fn convert(
     to: &mut Writer,
 ) -> Result<(), Damaged> {
     match (was, is) {
-        (Type::Plain(was), Type::Plain(is)) => plain(was, is, from, to),
+        (Type::Plain(was), Type::Plain(is)) => plain(was, is, from.reader(), to),
         (Type::Enumeration(was), Type::Enumeration(is)) => {
             let place = usize::try_from(from.reader().varint()?).ok();
             let name = place.and_then(|place| was.get(place));
@@ -146,8 +146,12 @@ fn read_count(of: &[Type], from: &mut Decoder<'_>) -> Result<usize, Damaged> {
     }
 }
 
-fn plain(was: &str, is: &str, from: &mut Decoder<'_>, to: &mut Writer) -> Result<(), Damaged> {
-    let from = from.reader();
+pub(super) fn plain(
+    was: &str,
+    is: &str,
+    from: &mut Reader<'_>,
+    to: &mut Writer,
+) -> Result<(), Damaged> {
     if let Some((bits, signed)) = whole(was) {
         // Widen to 64 bits, then check that the value fits the target type.
         let value = match (bits, signed) {

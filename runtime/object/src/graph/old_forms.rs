@@ -1,5 +1,5 @@
-//! Encodes the objects of a state that needs a [migration](crate::migration) as the previous program has
-//! stored them.
+//! Encodes objects as the previous program has stored them, if they have [dropped](crate::dropped) attributes or
+//! their state needs a [migration](crate::migration).
 
 use super::Encoder;
 use crate::class::Object;
@@ -13,14 +13,21 @@ pub(crate) struct OldForms {
     classes: Unmigrated,
     has_dropped: bool,
     /// The references to the definitions that have been written for each class, with their dropped attributes.
-    written: BTreeMap<u32, Vec<(Vec<Arc<DroppedAttribute>>, usize)>>,
+    written: BTreeMap<u32, Vec<(Held, usize)>>,
 }
+
+/// For each dropped attribute of a class, the type with which an object holds it.
+type Held = Vec<Option<Arc<DroppedAttribute>>>;
 
 impl OldForms {
     /// Only a snapshot has the dropped values, and the old form of the classes that need no migration.
     pub fn new(outdated: &Unmigrated, is_snapshot: bool) -> Self {
         let mut classes = outdated.clone();
-        classes.retain(|_, it| is_snapshot || !it.pending().is_empty());
+        let is_unmigrated = classes.values().any(|it| !it.pending().is_empty());
+        classes.retain(|_, it| match is_snapshot {
+            true => is_unmigrated || !it.dropped().is_empty(),
+            false => !it.pending().is_empty(),
+        });
         Self {
             classes,
             has_dropped: is_snapshot,
@@ -38,13 +45,17 @@ impl Encoder {
             return false;
         };
         let values = (object.dropped_values()).filter(|_| self.old_forms.has_dropped);
-        let held = values.iter().flat_map(|it| it.held(&conversion.dropped));
+        let dropped = values.map_or(&[][..], |_| &conversion.dropped);
+        let held = dropped.iter().map(|stored| values?.held(stored));
         let written = self.old_forms.written.entry(class).or_default();
-        match written.iter().find(|it| it.0.iter().eq(held.clone())) {
+        match (written.iter()).find(|it| it.0.iter().map(Option::as_ref).eq(held.clone())) {
             Some((_, place)) => self.out.length(*place),
             None => {
-                let held = Vec::from_iter(held.cloned());
-                let text = conversion.form.text(&held);
+                let declared = (held.clone().zip(dropped)).map(|(held, stored)| {
+                    held.map_or_else(|| stored.missing(), |it| it.declared())
+                });
+                let text = conversion.form.text(declared);
+                let held = held.map(Option::<&_>::cloned).collect();
                 self.out.length(0);
                 self.out.str(&text);
                 written.push((held, self.definitions.define_next(&text)));

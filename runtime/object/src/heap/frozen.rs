@@ -49,7 +49,7 @@ pub(crate) struct Committed {
     /// index. Only the first `defined` of them are committed.
     definitions: Definitions,
     defined: usize,
-    /// If the state needs a migration, all classes that another program has stored.
+    /// The classes that another program has stored.
     outdated: Unmigrated,
     classes: Arc<Classes>,
 }
@@ -81,10 +81,7 @@ impl Heap {
             next_id: oldest.map_or(self.allocator.next_id, |oldest| oldest.first_new),
             definitions: self.definitions.clone(),
             defined,
-            outdated: match self.unmigrated_at(defined).is_empty() {
-                true => Unmigrated::new(),
-                false => self.outdated_at(defined),
-            },
+            outdated: self.outdated_at(defined),
             classes: Arc::clone(&self.classes),
         }
     }
