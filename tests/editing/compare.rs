@@ -45,8 +45,8 @@ pub fn test_cases(place: usize, family: &Family) -> Vec<TestCase> {
     let mut pairs = Vec::new();
     for first in 0..CHAIN_LENGTH {
         let later = first + 1..CHAIN_LENGTH;
-        // The value of a dropped attribute may or may not still be stored, so never go back to a
-        // version from before a drop.
+        // The model forgets the value of a dropped attribute at once, so never go back to a version
+        // from before a drop.
         let gone = |version: usize| {
             let classes = family.versions[version].classes.iter();
             classes.map(|class| class.dropped.len()).sum::<usize>()

@@ -255,8 +255,8 @@ fn tell(way: &str, versions: &[&Program]) -> Vec<String> {
         let checked = check_round_trip(program, &text, service.as_ref());
         told.extend(checked.err().map(|why| format!("the dump: {why}")));
         if way == "snapshot" {
-            // Like a snapshot, and unlike a log, a dump has all attributes of this version.
-            latest_dump = Some((program.name, text));
+            // A dump has all attributes of this version. So has a snapshot, once this version has changed the state.
+            latest_dump = service.has_same_classes().then_some((program.name, text));
             history.shorten(service.as_ref());
         }
     }

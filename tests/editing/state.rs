@@ -25,6 +25,8 @@ pub struct State {
     stored: BTreeSet<(usize, usize)>,
     /// The stored enumeration values, with the id of the attribute that held each.
     enums: BTreeSet<(u32, String)>,
+    /// The last version that has changed the state, and the objects that it left.
+    written: (usize, Vec<(usize, Instance)>),
 }
 
 impl State {
@@ -34,6 +36,7 @@ impl State {
             things: Vec::new(),
             stored: BTreeSet::new(),
             enums: BTreeSet::new(),
+            written: (version, Vec::new()),
         };
         state.make(program, 0);
         state.store(version, 0);
@@ -113,6 +116,7 @@ impl State {
             {
                 let class = self.things[holder].class;
                 self.stored.insert((version, class));
+                self.written.0 = version;
                 if let Change::Set(value)
                 | Change::Add(value)
                 | Change::Put(_, value)
@@ -129,6 +133,10 @@ impl State {
             if thing >= first_new {
                 self.store(version, thing);
             }
+        }
+        if self.written.0 == version {
+            let reached = self.reached(program).into_iter();
+            self.written.1 = reached.map(|id| (id, self.things[id].clone())).collect();
         }
     }
 
@@ -193,12 +201,20 @@ impl State {
         }
     }
 
-    /// Models a snapshot, which stores the whole state and replaces the log.
+    /// Models a snapshot, which stores the whole state and replaces the log. Until a version has changed
+    /// the state, the objects with attributes that it drops keep their previous form.
     pub fn snapshot(&mut self, version: usize, program: &Program) {
         self.stored.clear();
         self.enums.clear();
-        for thing in self.reached(program) {
-            self.store(version, thing);
+        let (writer, things) = self.written.clone();
+        for (thing, Instance { class, values }) in things {
+            let is_kept = |id: &u32| program.attributes(class).any(|it| it.id == *id);
+            if values.keys().all(is_kept) {
+                self.store(version, thing);
+            } else {
+                self.stored.insert((writer, class));
+                (values.iter()).for_each(|(id, value)| note(&mut self.enums, *id, value));
+            }
         }
     }
 
