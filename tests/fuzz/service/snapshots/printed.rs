@@ -11,7 +11,7 @@ mod service {
         #[default]
         Small,
         Large = 7,
-        Huge = 8,
+        Huge,
     }
 
     #[derive(Clone, Default)]
