@@ -46,7 +46,7 @@ pub use collector::{Collector, collect_eagerly};
 pub(crate) use command::{CLASS, DEFINED, NoDelta, ROOT, Retention, Writes};
 pub(crate) use frozen::{AttributeChecksums, Committed};
 pub use marking::{Garbage, Marking};
-pub(crate) use migration::Unmigrated;
+pub(crate) use migration::Outdated;
 pub(crate) use partition::{PARTITION_NUMBER, Partition};
 
 use super::class::{Class as _, ClassInfo, Object};
@@ -91,7 +91,7 @@ pub struct Heap<S: ?Sized = dyn Store> {
     pub(crate) first: Arc<[Arc<Definition>]>,
     /// The definitions of decoded objects that another program has stored. They count only for a class that
     /// `definitions` lacks, because release 0.1.0 has stored its objects.
-    undefined: Unmigrated,
+    undefined: Outdated,
     /// The classes whose objects may hold [dropped values](crate::dropped).
     pub(crate) holding_dropped: BTreeSet<u32>,
     root: Option<Handle>,
@@ -216,7 +216,7 @@ impl<S: Store + Default> Heap<S> {
             definitions: Definitions::none(&classes),
             classes,
             first: Arc::new([]),
-            undefined: Unmigrated::new(),
+            undefined: Outdated::new(),
             holding_dropped: BTreeSet::new(),
             root: None,
             images: AllImages::default(),

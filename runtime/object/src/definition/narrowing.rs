@@ -50,6 +50,7 @@ fn narrow(is: &Type, was: &Type, from: &mut Reader<'_>, to: &mut Writer) -> Resu
     Ok(())
 }
 
+/// Unlike the decoder's method, this leaves a class definition where it is, because the bytes stay in their snapshot.
 fn copy_reference(from: &mut Reader<'_>, to: &mut Writer) -> Result<(), WireError> {
     let kind = from.u8()?;
     to.u8(kind);

@@ -60,7 +60,7 @@ pub struct Decoder<'h> {
     expected: Vec<(Handle, TypeId)>,
     /// The references in [dropped values](crate::dropped) to objects that are unplaced.
     late: Vec<(u64, LateHandle)>,
-    /// Those of the dropped collection, optional or tuple that is being decoded.
+    /// The type arguments of the dropped collection, optional or tuple that is being decoded.
     pub(crate) type_arguments: Option<Arc<[Type]>>,
 }
 

@@ -4,13 +4,13 @@
 use super::Encoder;
 use crate::class::Object;
 use crate::dropped::DroppedAttribute;
-use crate::heap::Unmigrated;
+use crate::heap::Outdated;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 #[derive(Default)]
 pub(crate) struct OldForms {
-    classes: Unmigrated,
+    classes: Outdated,
     has_dropped: bool,
     /// The references to the definitions that have been written for each class, with their dropped attributes.
     written: BTreeMap<u32, Vec<(Held, usize)>>,
@@ -21,7 +21,7 @@ type Held = Vec<Option<Arc<DroppedAttribute>>>;
 
 impl OldForms {
     /// Only a snapshot has the dropped values, and the old form of the classes that need no migration.
-    pub fn new(outdated: &Unmigrated, is_snapshot: bool) -> Self {
+    pub fn new(outdated: &Outdated, is_snapshot: bool) -> Self {
         let mut classes = outdated.clone();
         let is_unmigrated = classes.values().any(|it| !it.pending().is_empty());
         classes.retain(|_, it| match is_snapshot {

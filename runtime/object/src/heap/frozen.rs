@@ -5,7 +5,7 @@
 //! changes.
 
 use super::images::AllImages;
-use super::{DEFINED, Heap, Unmigrated};
+use super::{DEFINED, Heap, Outdated};
 use crate::class::Object;
 use crate::definition::{Classes, Definitions};
 use crate::graph::{Encoder, OldForms};
@@ -50,7 +50,7 @@ pub(crate) struct Committed {
     definitions: Definitions,
     defined: usize,
     /// The classes that another program has stored.
-    outdated: Unmigrated,
+    outdated: Outdated,
     classes: Arc<Classes>,
 }
 

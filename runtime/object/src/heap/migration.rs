@@ -1,4 +1,5 @@
-//! Finds the objects that still need [migrations](crate::migration).
+//! Finds the objects that another program has stored: those that need [migrations](crate::migration), and those that
+//! hold [dropped](crate::dropped) values.
 
 use super::command::{CLASS, Writes};
 use super::{Heap, Marks};
@@ -12,17 +13,17 @@ use std::collections::BTreeMap;
 use std::mem::take;
 use std::sync::Arc;
 
-/// The stored definitions that predate a migration, by class number.
-pub(crate) type Unmigrated = BTreeMap<u32, Arc<Definition>>;
+/// Stored definitions that differ from this program's, by class number.
+pub(crate) type Outdated = BTreeMap<u32, Arc<Definition>>;
 
 impl Heap {
     /// Returns the classes that need migrations in the live state. They need not have objects.
-    pub(crate) fn unmigrated(&self) -> Unmigrated {
+    pub(crate) fn unmigrated(&self) -> Outdated {
         self.unmigrated_at(usize::MAX)
     }
 
     /// Like `unmigrated`, for the state that had this many definitions.
-    pub(super) fn unmigrated_at(&self, defined: usize) -> Unmigrated {
+    pub(super) fn unmigrated_at(&self, defined: usize) -> Outdated {
         let latest = self.classes.with_migrations().iter().filter_map(|&class| {
             let stored = self.definitions.latest(class, defined);
             Some((class, stored.or_else(|| self.undefined.get(&class))?))
@@ -32,7 +33,7 @@ impl Heap {
     }
 
     /// Returns all classes that another program has stored, in the state that had this many definitions.
-    pub(super) fn outdated_at(&self, defined: usize) -> Unmigrated {
+    pub(super) fn outdated_at(&self, defined: usize) -> Outdated {
         let mut latest = self.undefined.clone();
         latest.extend(self.definitions.classes().filter_map(|class| {
             Some((class, Arc::clone(self.definitions.latest(class, defined)?)))
@@ -85,7 +86,7 @@ impl Heap {
     }
 
     /// Returns the objects of these classes that `start` leads to, oldest first, each with its class.
-    pub(crate) fn reachable_of(&self, start: Handle, classes: &Unmigrated) -> Vec<(Handle, u32)> {
+    pub(crate) fn reachable_of(&self, start: Handle, classes: &Outdated) -> Vec<(Handle, u32)> {
         let (mut met, mut open, mut found) = (Marks::default(), vec![start], Vec::new());
         met.insert(start);
         while let Some(handle) = open.pop() {
@@ -107,7 +108,7 @@ impl Heap {
     }
 
     /// Starts the command that runs the migrations. It always has a delta, which may have any size.
-    pub(crate) fn start_migration(&mut self, rules: &str, classes: &Unmigrated) {
+    pub(crate) fn start_migration(&mut self, rules: &str, classes: &Outdated) {
         self.start(Some(rules), Writes::Compared);
         self.note_change();
         if let Some(recording) = &mut self.recording {

@@ -2,7 +2,7 @@
 
 use crate::Environment;
 use crate::exception::{Cause, Outcome, Predefined, Raised};
-use crate::heap::{Heap, NoDelta, Retention, Unmigrated};
+use crate::heap::{Heap, NoDelta, Outdated, Retention};
 use crate::limits::{self, CallLimits, Exceeded};
 use crate::reference::Handle;
 use crate::served::Check;
@@ -113,7 +113,7 @@ impl Replica {
     }
 
     /// Returns the pending migrations in the order in which they run.
-    fn tasks(&self, unmigrated: &Unmigrated) -> Vec<Task> {
+    fn tasks(&self, unmigrated: &Outdated) -> Vec<Task> {
         let mut tasks = BTreeMap::new();
         for (&number, definition) in unmigrated {
             for (owner, migration) in self.heap().pending_migrations(definition) {
@@ -133,7 +133,7 @@ impl Replica {
     /// Migrates the server's own object or each key, together with the objects that it refers to.
     fn run_tasks(
         &mut self,
-        unmigrated: &Unmigrated,
+        unmigrated: &Outdated,
         tasks: &mut [Task],
         position: &mut Position,
     ) -> Outcome<()> {
