@@ -288,6 +288,26 @@ fn upgraded_follower_holds_a_dropped_attribute_while_the_previous_program_leads(
     );
 }
 
+#[test]
+fn previous_program_refuses_a_snapshot_in_which_a_dropped_value_is_unknown() {
+    let mut shop = Shop::start(&FIRST);
+    assert_eq!(shop.says("cellar count"), "1");
+    shop.upgrade(&SECOND);
+    // This delta has the new name, but not the value.
+    assert_eq!(shop.says("cellar visit"), "1");
+    shop.upgrade(&THIRD);
+    assert_eq!(shop.says("cellar count"), "0");
+    let _ = shop.kernel(&THIRD, "compact").expect_status(0);
+    (0..3).for_each(|host| shop.restart(host, &SECOND));
+    let refused = shop.kernel(&SECOND, "rollback").expect_status(125).stderr;
+    assert!(
+        refused.contains("a `drop` had discarded `pots`"),
+        "{refused}"
+    );
+    (0..3).for_each(|host| shop.restart(host, &THIRD));
+    assert_eq!(shop.says("cellar visit"), "2");
+}
+
 /// Only the faulty program knows that its logged call has not finished, so that program must abandon it.
 #[test]
 fn logical_server_recovers_after_its_hosts_stopped_in_an_endless_migration() {

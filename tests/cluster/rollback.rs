@@ -27,6 +27,16 @@ static RENAMED: LazyLock<PathBuf> = LazyLock::new(|| {
     built("renamed-shop/shop.cmsl", &text)
 });
 
+/// The previous program without an attribute of an object that `sell` then leaves alone.
+static REMOVED: LazyLock<PathBuf> = LazyLock::new(|| {
+    let text = TEXT.replace("attribute long amount;", "drop amount;");
+    let text = text.replace("first->amount++;", "");
+    built(
+        "reduced-shop/shop.cmsl",
+        &text.replace("first->amount", "0"),
+    )
+});
+
 fn says(hosts: &CompiledCluster, program: &Path, words: &str) -> String {
     let mut client = hosts.client_of(program, words);
     output_of(Process::spawn(client.stdout(Stdio::piped())))
@@ -205,6 +215,24 @@ fn a_renamed_attribute_is_not_dropped() {
     assert_refused(&hosts, "`long total`");
     restart(&mut hosts, &RENAMED);
     assert_eq!(says(&hosts, &RENAMED, "sell"), "3");
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn dropped_attribute_is_zero_again_whether_a_replica_reads_its_log_or_a_snapshot() {
+    for protocol in PROTOCOLS {
+        let mut hosts = upgraded(protocol, &REMOVED);
+        hosts.stop(&[2], Signal::TERM);
+        // The command reports the stopped host, and compacts the others.
+        let _ = hosts.operate(&REMOVED, "compact");
+        hosts.start(2, &REMOVED);
+        await_equal_replicas(&hosts);
+        restart(&mut hosts, &PREVIOUS);
+        assert_eq!(says(&hosts, &PREVIOUS, "show"), "2 0 low");
+        assert_eq!(says(&hosts, &PREVIOUS, "sell"), "3");
+        await_equal_replicas(&hosts);
+        assert_eq!(says(&hosts, &PREVIOUS, "show"), "3 1 low");
+    }
 }
 
 #[test]

@@ -76,3 +76,25 @@ fn byzantine_server_of_the_last_release_is_corrected_when_the_cluster_finalizes(
     (0..7).for_each(|host| hosts.run(host, &new));
     assert_results(model, &new, &hosts, "read", stored.trim_end());
 }
+
+/// The order of an enum is part of the generated code, so the correction counts as an edit of the program.
+#[test]
+#[ignore = "builds the last release"]
+fn calls_with_a_misordered_enum_are_not_replayed_in_the_corrected_order() {
+    let source = "tests/released/ranks";
+    let (model, old, new) = (Model::Crash, built_by_release(source), build(source));
+    let mut hosts = Hosts::running(3, &old, &[]);
+    model.client(&old, &hosts, "create");
+    assert_results(model, &old, &hosts, "compute", "[false]");
+    hosts.kill_all();
+    hosts.start_all(&new);
+    until("a refusal to replay the call", || {
+        hosts.logs().contains("different version").then_some(())
+    });
+    hosts.kill_all();
+    hosts.start_all(&old);
+    assert_results(model, &old, &hosts, "read", "[false]");
+    hosts.stop(&[0, 1, 2], Signal::TERM);
+    hosts.start_all(&new);
+    assert_results(model, &new, &hosts, "compute", "[false, true]");
+}

@@ -32,9 +32,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const REPAIR: &str = "A rollback can drop only additions. Start the later program again. If it \
                       keeps objects of new classes or new enum values in attributes that this \
                       program has, replace those values. Then run `kernel compact` with all hosts \
-                      up, and stop the hosts with SIGTERM. If the later program has renamed, \
-                      removed or widened an attribute, roll back to a version that declares the \
-                      attribute as the later program does.";
+                      up, and stop the hosts with SIGTERM. If the later program has renamed or \
+                      widened an attribute, roll back to a version that declares the attribute as \
+                      the later program does.";
 const SAVE: &str = "Start the later program again, wait until the server is available, and stop \
                     the hosts with SIGTERM.";
 
