@@ -42,6 +42,8 @@ fn tests_run_on_fresh_clusters_and_failures_are_reported() {
         assert!(outcome.stdout.contains(part), "{part}: {}", outcome.stdout);
     }
     assert!(!outcome.stdout.contains("a whole program"));
+    // Skipped time is no error of a clock.
+    assert!(!outcome.stdout.contains(" s ahead"), "{}", outcome.stdout);
     let xml = std::fs::read_to_string(folder.path().join("out/tests.xml")).unwrap();
     for part in [
         r#"<testsuite name="leases" tests="9" failures="2" "#,
@@ -81,7 +83,7 @@ fn tests_of_a_new_project_pass() {
     let test = Cmsl::new(["test", "--seeds", "1..2"]).current_dir(folder.path().join("auction"));
     let outcome = test.run().expect_status(0);
     assert!(
-        outcome.stdout.contains("ok. 2 passed"),
+        outcome.stdout.contains("ok. 2 passed") && outcome.stdout.contains("... ok (2 runs with "),
         "{}",
         outcome.stdout
     );

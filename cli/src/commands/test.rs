@@ -26,6 +26,8 @@ struct Verdict<'a> {
     /// The output of the test.
     output: String,
     failure: Option<Failed>,
+    /// The numbers of runs and faults, if the test has run under faults.
+    extent: Option<String>,
 }
 
 struct Failed {
@@ -104,10 +106,10 @@ fn run_tests<'a>(
     let mut take = |(index, verdict): (usize, Verdict<'a>)| {
         early.insert(index, verdict);
         while let Some(verdict) = early.remove(&verdicts.len()) {
-            let word = if verdict.failure.is_some() {
-                "FAILED"
-            } else {
-                "ok"
+            let word = match (&verdict.failure, &verdict.extent) {
+                (Some(_), _) => "FAILED".to_owned(),
+                (None, Some(extent)) => format!("ok ({extent})"),
+                (None, None) => "ok".to_owned(),
             };
             if printed.is_ok() {
                 printed = say::print(&format!("test {} ... {word}\n", verdict.test.name));
@@ -161,8 +163,10 @@ fn run_test<'a>(
             (String::new(), Some(Failed { headline, report }))
         }
     };
+    let mut extent = None;
     if let Some(seeds) = seeds.filter(|_| failure.is_none()) {
         let summary = run_all(&faulty.runs()?, seeds.clone())?;
+        extent = Some(summary.extent());
         failure = summary.first_failure().map(|headline| Failed {
             headline: headline.to_owned(),
             report: summary.to_string(),
@@ -173,6 +177,7 @@ fn run_test<'a>(
         took: began.elapsed(),
         output,
         failure,
+        extent,
     })
 }
 

@@ -336,7 +336,7 @@ impl<'a> Lower<'_, 'a> {
         } else if matches!(left.ty, Type::Set(_)) {
             diagnostic =
                 diagnostic.help("write `a.union (b)`, `a.intersection (b)` or `a.difference (b)`");
-        } else if left.ty == Type::Date && right.ty.is_integer() {
+        } else if left.ty == Type::Date && (right.ty.is_integer() || right.ty == Type::Interval) {
             diagnostic = diagnostic.help("to move a date, write `d.plus_days (n)`");
         } else if either(Type::Char) {
             diagnostic.code = types::CHAR_ARITHMETIC;

@@ -136,8 +136,13 @@ impl Observer for SimulatedWorld {
             .send(Scheduler::me(), call, now)
     }
 
-    fn observe(&self, observation: Observation) {
+    fn observe(&self, mut observation: Observation) {
         let mut inner = self.shared.inner();
+        // The story compares a clock with the true time, which leaves out the skipped time.
+        if let Observation::Clock(nanos) = &mut observation {
+            let skipped = i64::try_from(inner.clocks.skipped().as_nanos()).unwrap_or(i64::MAX);
+            *nanos = nanos.saturating_sub(skipped);
+        }
         if let Observation::Uncaught(failure) = &observation {
             inner.uncaught = Some(failure.class.clone());
         }

@@ -41,6 +41,9 @@ impl Example {
             "the hang, until the time limit (shorten it with --for)",
         );
         let outcome = runs.run(&self.run(runs))?;
+        if !outcome.is_hang() {
+            say::note("dismissed", "the run was slow, but did not hang");
+        }
         Ok(outcome.is_hang().then_some(Self { outcome, ..self }))
     }
 

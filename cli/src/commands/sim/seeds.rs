@@ -205,6 +205,16 @@ impl Summary {
         Some(found.map_or("", |it| &it.message))
     }
 
+    /// Describes in a few words what a range of seeds without failures has tested.
+    pub(in crate::commands) fn extent(&self) -> String {
+        let runs = counted(self.passed + self.stopped(), "run");
+        let text = format!("{runs} with {}", counted(self.effective_faults, "fault"));
+        match self.stopped() {
+            0 => text,
+            stopped => format!("{text}; {stopped} stopped in a way that the faults allow"),
+        }
+    }
+
     fn stopped(&self) -> u64 {
         self.stops.values().map(|seeds| seeds.len() as u64).sum()
     }
