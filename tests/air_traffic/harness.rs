@@ -1,6 +1,6 @@
 //! Builds the example once, runs it with or without a cluster, and parses its final audit.
 
-use cmsl_tests::{Cmsl, Outcome, build_by, repository};
+use cmsl_tests::{Cmsl, Outcome, build, repository};
 use serde_json::Value;
 use std::path::PathBuf;
 use std::process::Command;
@@ -19,13 +19,7 @@ pub fn turn() -> MutexGuard<'static, ()> {
 /// because unoptimised hosts cannot keep up with large feeds and miss heartbeats.
 pub fn program() -> PathBuf {
     static PROGRAM: OnceLock<PathBuf> = OnceLock::new();
-    let build = || {
-        let mut command = Cmsl::new(["build"]);
-        if std::env::var_os("CMSL_TEST_OPTIMISED").is_some() {
-            command = command.env("CARGO_PROFILE_DEV_OPT_LEVEL", "1");
-        }
-        build_by(command, "examples/air-traffic-control")
-    };
+    let build = || build("examples/air-traffic-control");
     PROGRAM.get_or_init(build).clone()
 }
 

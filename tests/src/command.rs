@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 const TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Cargo settings for the test programs and their runtime. An unoptimised build takes a fifth of
-/// the time, and few tests are CPU-bound.
+/// the time, and few tests are CPU-bound. `CMSL_TEST_OPTIMISED` selects the optimisation that users get.
 const CARGO_SETTINGS: &str =
     "[profile.dev]\nopt-level = 0\ndebug-assertions = true\nincremental = false\n";
 
@@ -59,6 +59,9 @@ impl Cmsl {
             .env("CMSL_HOME", beside_tests("cmsl-home"))
             .env("NO_COLOR", "1")
             .stdin(Stdio::null());
+        if std::env::var_os("CMSL_TEST_OPTIMISED").is_some() {
+            command.env("CARGO_PROFILE_DEV_OPT_LEVEL", "1");
+        }
         Self { command }
     }
 
