@@ -123,14 +123,28 @@ impl<T: Key> Set<T> {
     /// Returns the elements of this set that are not in the other.
     #[must_use]
     pub fn difference(&self, other: &Set<T>) -> Set<T> {
-        let own = self.iter().filter(|item| !other.contains(item));
-        own.cloned().collect()
+        self.missing_from(other).cloned().collect()
     }
 
     /// Whether the other set contains every element of this one.
     #[must_use]
     pub fn is_subset_of(&self, other: &Set<T>) -> bool {
-        self.iter().all(|item| other.contains(item))
+        self.missing_from(other).next().is_none()
+    }
+
+    /// Iterates over the elements that the other set does not contain.
+    fn missing_from<'a>(&'a self, other: &'a Set<T>) -> impl Iterator<Item = &'a T> {
+        /// From this ratio of the sizes on, lookups are faster than a walk through both sets.
+        const LOOKUP_RATIO: i32 = 8;
+        let looks_up = T::PLACED || other.length() / LOOKUP_RATIO > self.length();
+        let mut rest = other.iter().peekable();
+        self.iter().filter(move |item| {
+            if looks_up {
+                return !other.contains(item);
+            }
+            while rest.next_if(|it| it.order(item).is_lt()).is_some() {}
+            rest.peek().is_none_or(|it| it.order(item).is_ne())
+        })
     }
 
     /// Returns the elements in order.
