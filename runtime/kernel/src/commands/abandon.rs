@@ -18,6 +18,8 @@ use crate::commands::polling::{ANSWER, POLL_INTERVAL, TIMEOUT, call_server, matc
 
 /// Time for which a reason to refuse must last. Short methods and replays end sooner.
 const OBSTACLE_LASTS: Duration = Duration::from_secs(1);
+/// Number of consecutive polls that must find no method in the way. One poll may fall between two methods.
+const CLEAR_POLLS: usize = 4;
 
 /// Maximum number of lines that are read from the report of a host.
 const LINES_MAX: usize = 128;
@@ -63,10 +65,10 @@ pub fn abandon(cluster: &Contact, name: &str, mode: AbandonMode) -> Result<Strin
             "{name} of {title} was not abandoned, because {why}. If the method can never finish, use --force"
         )))
     };
-    lasting(cluster, &status, doubt)?.map_or(Ok(()), Err)?;
-    if is_guarded
-        && let Some(other) = lasting(cluster, &status, |it| obstacle(it, server, method.request))?
-    {
+    let poll = || status_of(cluster, &access);
+    lasting(doubt(&status), 1, || Ok(doubt(&poll()?)))?.map_or(Ok(()), Err)?;
+    let find = |status: &ClusterStatus| obstacle(status, server, method.request);
+    if is_guarded && let Some(other) = lasting(find(&status), CLEAR_POLLS, || Ok(find(&poll()?)))? {
         return Err(CommandError::Refused(format!(
             "{name} of {title} was not abandoned, because a call that it may have made waits behind {other} and cannot \
              be cancelled. Wait for that method, or abandon it first. With --force, the call may run after \
@@ -201,20 +203,22 @@ fn doubt_about(status: &ClusterStatus, view: &ServerView) -> Option<&'static str
     }
 }
 
-/// Returns a reason to refuse, if `find` has one whenever the command looks.
+/// Returns a reason to refuse that lasts. It has ended once `misses_max` consecutive polls do not find it.
 fn lasting<T>(
-    cluster: &Contact,
-    status: &ClusterStatus,
-    find: impl Fn(&ClusterStatus) -> Option<T>,
+    mut found: Option<T>,
+    misses_max: usize,
+    mut poll: impl FnMut() -> Result<Option<T>, CommandError>,
 ) -> Result<Option<T>, CommandError> {
-    let (clock, access) = (Clock::here(), cluster.access());
-    let deadline = clock.now() + OBSTACLE_LASTS;
-    let mut found = find(status);
-    while found.is_some() && clock.now() < deadline {
+    let clock = Clock::here();
+    let (deadline, mut misses) = (clock.now() + OBSTACLE_LASTS, 0);
+    loop {
+        misses = if found.is_some() { 0 } else { misses + 1 };
+        if misses >= misses_max || (found.is_some() && clock.now() >= deadline) {
+            return Ok(found);
+        }
         world::sleep(POLL_INTERVAL);
-        found = find(&status_of(cluster, &access)?);
+        found = poll()?;
     }
-    Ok(found)
 }
 
 /// Returns the name of a method of an available server that keeps a call of another method from being cancelled.
@@ -388,6 +392,19 @@ fn credible(reports: &[String], liars: usize) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn obstacle_lasts_through_the_gaps_between_methods() {
+        let lasts = |polls: &[u8]| {
+            let mut polls = polls.iter().cycle().map(|it| (*it == 1).then_some(()));
+            let found = lasting(polls.next().flatten(), CLEAR_POLLS, || {
+                Ok(polls.next().flatten())
+            });
+            found.is_ok_and(|it| it.is_some())
+        };
+        assert!(lasts(&[0, 1, 1, 0, 0, 0, 1]));
+        assert!(!lasts(&[1, 0, 0, 0, 0]));
+    }
 
     #[test]
     fn report_has_the_lines_that_a_correct_host_confirms() {
