@@ -223,8 +223,11 @@ fn dropped_attribute_is_zero_again_whether_a_replica_reads_its_log_or_a_snapshot
     for protocol in PROTOCOLS {
         let mut hosts = upgraded(protocol, &REMOVED);
         hosts.stop(&[2], Signal::TERM);
-        // The command reports the stopped host, and compacts the others.
-        let _ = hosts.operate(&REMOVED, "compact");
+        until("snapshots on the other hosts", || {
+            let report = hosts.operate(&REMOVED, "compact").stderr;
+            (report.matches("compacted to").count() == 2 && !report.contains("except"))
+                .then_some(())
+        });
         hosts.start(2, &REMOVED);
         await_equal_replicas(&hosts);
         restart(&mut hosts, &PREVIOUS);
