@@ -369,7 +369,9 @@ fn migration_waits_for_disk_space_and_its_result_can_be_rescued() {
     shop.1.clone_from(&THIRD);
     // A call that came before the host had read the state would wait until there is space.
     until("the states of all five replicas", || {
-        (shop.0.logs().matches("`drop scrap`").count() >= 5).then_some(())
+        let status = cmsl_runtime::status::ask(&shop.0.addresses).ok()?;
+        let reports = status.answered.iter().flat_map(|(_, host)| &host.health);
+        (reports.filter(|(_, it)| it.needs_migration).count() >= 5).then_some(())
     });
     for kind in kinds {
         let shown = run(shop.0.client_of(&THIRD, &format!("show {kind}"))).stderr;

@@ -38,6 +38,8 @@ fn completion_offers_members_in_an_unfinished_statement() {
     );
     let declared = "tuple<int, optional<string>> pair = (1, null); println (\"{}\", pair[1]";
     client.replace(&uri, &unfinished(&format!("{declared}.")));
+    // Completion does not wait for a slow analysis, and the previous one lacks this variable.
+    client.diagnostics(&uri);
     assert_eq!(
         client.proposals(&uri, "pair[1].|\n"),
         ["has_value", "value", "value_or"]
