@@ -369,7 +369,7 @@ fn migration_waits_for_disk_space_and_its_result_can_be_rescued() {
     shop.1.clone_from(&THIRD);
     // A call that came before the host had read the state would wait until there is space.
     until("the states of all five replicas", || {
-        let status = cmsl_runtime::status::ask(&shop.0.addresses).ok()?;
+        let status = shop.0.status();
         let reports = status.answered.iter().flat_map(|(_, host)| &host.health);
         (reports.filter(|(_, it)| it.needs_migration).count() >= 5).then_some(())
     });
