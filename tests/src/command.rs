@@ -11,12 +11,31 @@ use std::sync::Once;
 use std::time::{Duration, Instant};
 
 /// Timeout for a command. It allows for a first build of the runtime on a slow machine.
-const TIMEOUT: Duration = Duration::from_secs(600);
+const TIMEOUT: Duration = Duration::from_secs(1200);
 
-/// Cargo settings for the test programs and their runtime. An unoptimised build takes a fifth of
-/// the time, and few tests are CPU-bound. `CMSL_TEST_OPTIMISED` selects the optimisation that users get.
-const CARGO_SETTINGS: &str =
-    "[profile.dev]\nopt-level = 0\ndebug-assertions = true\nincremental = false\n";
+/// Cargo settings for the test programs. Each program is built once and runs briefly, so it is not optimised, unless
+/// `CMSL_TEST_OPTIMISED` is set. The runtime is built once for all of them. Without optimisation, its hosts would miss
+/// their timeouts on a slow machine.
+const CARGO_SETTINGS: &str = "\
+[profile.dev]
+opt-level = 0
+debug-assertions = true
+incremental = false
+
+[profile.dev.package]
+blake3 = { opt-level = 2, debug-assertions = false }
+crc32c = { opt-level = 2, debug-assertions = false }
+reed-solomon-simd = { opt-level = 2, debug-assertions = false }
+ring = { opt-level = 2, debug-assertions = false }
+cmsl-base.opt-level = 1
+cmsl-client.opt-level = 1
+cmsl-kernel.opt-level = 1
+cmsl-net.opt-level = 1
+cmsl-object.opt-level = 1
+cmsl-protocol.opt-level = 1
+cmsl-sim.opt-level = 1
+cmsl-storage.opt-level = 1
+";
 
 /// Returns the root folder of the workspace.
 #[must_use]
