@@ -512,8 +512,8 @@ pub struct Deploy {
     /// the last deployment.
     #[arg(long, value_name = "[USER@]HOST", value_delimiter = ',')]
     pub to: Vec<String>,
-    /// Print the configuration for this orchestrator instead of connecting to machines.
-    #[arg(long, value_name = "SYSTEM", conflicts_with_all = ["to", "ssh", "dry_run"], requires = "image")]
+    /// Print the configuration for this system instead of connecting to machines.
+    #[arg(long, value_name = "SYSTEM", conflicts_with_all = ["to", "ssh", "dry_run"], requires_if("kubernetes", "image"))]
     pub write: Option<System>,
     /// The container image, which must have the program as its entry point.
     #[arg(long, value_name = "IMAGE", requires = "write")]
@@ -531,6 +531,10 @@ pub struct Deploy {
     pub metrics: Option<String>,
     #[command(flatten)]
     pub http: crate::deploy::GatewayOptions,
+    #[command(flatten)]
+    pub process: crate::deploy::ProcessOptions,
+    #[command(flatten)]
+    pub monitoring: crate::deploy::MonitoringOptions,
     /// The command that connects to a machine, with any arguments (default: ssh).
     #[arg(long, value_name = "COMMAND")]
     pub ssh: Option<String>,
@@ -579,11 +583,15 @@ pub struct Deploy {
     pub arguments: Vec<String>,
 }
 
-/// An orchestrator for which `--write` generates configuration.
+/// A system for which `--write` generates configuration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum System {
     /// Kubernetes manifests, as YAML.
     Kubernetes,
+    /// Prometheus alert rules, as YAML.
+    Prometheus,
+    /// A Grafana dashboard, as JSON.
+    Grafana,
 }
 
 #[derive(Debug, Args)]

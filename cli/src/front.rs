@@ -286,7 +286,7 @@ pub fn warn_of_direct_uses(project: &Project, format: MessageFormat) -> Result<(
     Ok(())
 }
 
-fn report(
+pub fn report(
     loaded: &Loaded,
     diagnostics: &[Diagnostic],
     format: MessageFormat,

@@ -85,7 +85,7 @@ use store::Tables;
 
 pub use embed::embed;
 pub(crate) use external::{collection, composite};
-pub use gateway::openapi;
+pub use gateway::{HttpItem, HttpValue, generator_warnings, http_interface, openapi};
 pub use layout::IsTaken;
 pub use print::{Emitted, InvalidRust, MapEntry, SourceMap};
 pub use service::{Derives, raised_by_servers, service};

@@ -1,5 +1,10 @@
 //! Tests of the `[gateway]` section, and of the commands that use it.
 
+mod alerts;
+mod edits;
+mod monitoring;
+mod proxies;
+
 use cmsl_harness::{Process, Signal, free_addresses, until};
 use cmsl_tests::{Cmsl, Outcome, beside_tests, repository};
 use std::fs;

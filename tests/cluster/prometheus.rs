@@ -96,7 +96,7 @@ fn prometheus_scrapes_the_metrics_and_fires_the_alerts() {
     shows(query, "\"2\"");
     shows("query?query=sum(up)", "\"3\"");
     drop(hosts.pop());
-    for alarm in ["HostDown", "ToleranceLost"] {
+    for alarm in ["CmslHostDown", "CmslToleranceReduced"] {
         shows("alerts", &format!("\"alertname\":\"{alarm}\""));
     }
 }

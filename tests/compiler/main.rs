@@ -114,6 +114,7 @@ fn load(path: &Path) -> Vec<Diagnostic> {
             ..Default::default()
         };
         diagnostics.extend(cmsl_codegen::gateway::expose(program, &settings).unwrap());
+        diagnostics.extend(cmsl_codegen::emit::generator_warnings(program));
     }
     if let (Some(program), Ok(deployed)) = (&program, Schema::open(&path.with_extension("json"))) {
         diagnostics.extend(cmsl::misfits(program, &deployed));

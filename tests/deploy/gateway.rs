@@ -28,6 +28,10 @@ fn every_deployed_host_answers_https() {
         "/etc/tls.pem",
         "--gateway-key",
         "/etc/tls.pem",
+        "--env",
+        "NOTE=a \"$b\" 5%",
+        "--memory-mib",
+        "700",
     ];
     // The first failure is that of `kernel init`, and the second that of `kernel join`.
     for name in ["m1", "m2"] {
@@ -73,4 +77,43 @@ fn every_deployed_host_answers_https() {
             "{answer}"
         );
     }
+
+    let variables = machines.ask(
+        0,
+        "tr '\\0' '\\n' < /proc/$(systemctl show cmsl-stock -p MainPID --value)/environ",
+    );
+    assert!(
+        variables.lines().any(|it| it == "NOTE=a \"$b\" 5%"),
+        "{variables}"
+    );
+    assert_eq!(
+        machines
+            .ask(0, "systemctl show cmsl-stock -p MemoryMax --value")
+            .trim(),
+        (700 << 20).to_string()
+    );
+
+    // After a renewal that the service cannot read, a restarted host runs without its gateway.
+    machines.ask(0, "chmod 600 /etc/tls.pem; systemctl restart cmsl-stock");
+    let log = |priority| {
+        machines.ask(
+            0,
+            &format!("journalctl --unit cmsl-stock --priority {priority} --output cat"),
+        )
+    };
+    cmsl_harness::until("the error in the journal", || {
+        log("err").contains("the gateway is down").then_some(())
+    });
+    assert!(
+        !log("warning").contains("gateway at")
+            && log("info").contains("gateway at")
+            && !log("info").contains("<6>")
+    );
+    let changed = [&options[..], &["--gateway-idle", "620"]].concat();
+    expect(
+        &machines.deploy(&program, ALL, &changed),
+        125,
+        "the gateway on",
+    );
+    assert!(!machines.ask(1, "systemctl cat cmsl-stock").contains("620"));
 }

@@ -155,7 +155,7 @@ pub(super) fn blobs(bytes: &[u8]) {
     clients(bytes);
     let mut map = super::samples::blobs::map();
     if let Ok(command) = blob::Command::from_bytes(bytes) {
-        let (updates, _) = map.decide(&command, Time::ZERO, 9);
+        let (updates, _) = map.decide(&command, Time::ZERO, 9, cmsl_runtime::identity::VERSION_MAX);
         updates.into_iter().for_each(|update| map.apply(update));
         let _ = map.census().health(&HostStates::default());
         assert_eq!(Map::from_bytes(&map.to_bytes()).as_ref(), Ok(&map));

@@ -1,6 +1,7 @@
 //! Runs the manifests of `cmsl deploy --write kubernetes` on a real single-node cluster.
 
 mod node;
+mod probes;
 
 use cmsl_tests::Cmsl;
 use node::{Node, until};
@@ -38,9 +39,37 @@ impl Ledger {
         }
     }
 
+    fn with_secrets() -> Self {
+        let ledger = Self::new();
+        let restricted = "pod-security.kubernetes.io/enforce=restricted pod-security.kubernetes.io/warn=restricted";
+        ledger
+            .node
+            .kubectl(&format!("label namespace default {restricted}"));
+        let secret = "create secret generic ledger --from-file=secret=/dev/stdin";
+        ledger
+            .node
+            .feed(secret, "0123456789abcdef0123456789abcdef\n");
+        let mut openssl = std::process::Command::new("openssl");
+        openssl.args("req -x509 -nodes -newkey rsa:2048 -subj /CN=ledger -keyout -".split(' '));
+        let pem = cmsl_tests::run(openssl).expect_status(0).stdout;
+        ledger.node.feed(
+            "create secret tls ledger-tls --cert=/dev/stdin --key=/dev/stdin",
+            &pem,
+        );
+        ledger
+    }
+
     fn apply(&self, options: &str) {
-        let write = Cmsl::new(["deploy", "--write", "kubernetes", "--gateway", "8443"])
-            .arg(&self.executable);
+        let write = Cmsl::new([
+            "deploy",
+            "--write",
+            "kubernetes",
+            "--gateway",
+            "8443",
+            "--memory-mib",
+            "700",
+        ])
+        .arg(&self.executable);
         let manifests = write.args(options.split(' ')).run().expect_status(0).stdout;
         self.node.feed(
             "apply --validate=strict --warnings-as-errors -f -",
@@ -105,23 +134,7 @@ impl Ledger {
 #[test]
 #[ignore = "needs root, containerd and the programs of Kubernetes"]
 fn the_manifests_survive_upgrades_lost_volumes_scaling_and_a_restore() {
-    let mut ledger = Ledger::new();
-    let restricted =
-        "pod-security.kubernetes.io/enforce=restricted pod-security.kubernetes.io/warn=restricted";
-    ledger
-        .node
-        .kubectl(&format!("label namespace default {restricted}"));
-    let secret = "create secret generic ledger --from-file=secret=/dev/stdin";
-    ledger
-        .node
-        .feed(secret, "0123456789abcdef0123456789abcdef\n");
-    let mut openssl = std::process::Command::new("openssl");
-    openssl.args("req -x509 -nodes -newkey rsa:2048 -subj /CN=ledger -keyout -".split(' '));
-    let pem = cmsl_tests::run(openssl).expect_status(0).stdout;
-    ledger.node.feed(
-        "create secret tls ledger-tls --cert=/dev/stdin --key=/dev/stdin",
-        &pem,
-    );
+    let mut ledger = Ledger::with_secrets();
     ledger.apply("--image ledger:1 --service -- serve");
     let first = ledger.wait_for_hosts(3);
     let ready =

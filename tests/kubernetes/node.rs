@@ -41,6 +41,13 @@ impl Node {
         let _ = run(import).expect_status(0);
     }
 
+    /// Stops the host of a pod with SIGSTOP.
+    pub fn freeze(&self, pod: &str) {
+        let mut freeze = self.script("freeze");
+        freeze.arg(pod);
+        let _ = run(freeze).expect_status(0);
+    }
+
     fn outcome(&self, words: &str, input: Stdio) -> Outcome {
         let mut kubectl = self.script("kubectl");
         kubectl.args(words.split(' ')).stdin(input);

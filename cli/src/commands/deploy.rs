@@ -32,6 +32,11 @@ pub fn deploy(arguments: &Deploy) -> Result<(), Failure> {
         return write(arguments, image);
     }
     let (name, folder) = identify(&arguments.file)?;
+    match arguments.write {
+        Some(System::Prometheus) => return say::print(&arguments.monitoring.alerts(&name)),
+        Some(System::Grafana) => return say::print(&arguments.monitoring.dashboard(&name)),
+        Some(System::Kubernetes) | None => {}
+    }
     let file = Saved::file(&folder, &name);
     let options = Saved::resolve(arguments, &file)?;
     let mode = Mode {
@@ -123,6 +128,7 @@ fn service(
     let service = Service::of(name, options.metrics.as_deref(), main);
     service
         .with_gateway(&options.http.arguments()?)
+        .with_process(options.process.clone())
         .with_writable(&options.writable)
 }
 
@@ -266,6 +272,8 @@ fn write(arguments: &Deploy, image: &str) -> Result<(), Failure> {
     let manifest = Manifest {
         metrics,
         gateway: pod_gateway(arguments, project.as_ref(), [port, metrics])?,
+        gateway_idle: arguments.http.gateway_idle,
+        process: &arguments.process,
         main: is_service.then_some(&arguments.arguments),
         backup: backup.as_deref(),
         keeps_tokens: arguments.keep_tokens,

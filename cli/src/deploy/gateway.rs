@@ -23,15 +23,21 @@ pub struct GatewayOptions {
     /// Serve the gateway without TLS, behind a proxy that terminates it.
     #[arg(long, conflicts_with = "gateway_cert")]
     pub gateway_plain: bool,
+    /// Close a connection that has no request for this time (default: 75). It should exceed the idle timeout
+    /// of a proxy.
+    #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u32).range(1..=86_400))]
+    pub gateway_idle: Option<u32>,
 }
 
 impl GatewayOptions {
     /// Returns the options of a host, after checking what would otherwise stop it at its start.
-    pub fn arguments(&self) -> Result<Vec<&str>, Failure> {
+    pub fn arguments(&self) -> Result<Vec<String>, Failure> {
         let usage = |text: String| Err(Failure::Usage(text));
         let Some(at) = self.gateway.as_deref() else {
             return if self.gateway_plain {
                 usage("--gateway-plain needs --gateway".to_owned())
+            } else if self.gateway_idle.is_some() {
+                usage("--gateway-idle needs --gateway".to_owned())
             } else {
                 Ok(Vec::new())
             };
@@ -65,6 +71,11 @@ impl GatewayOptions {
                  --gateway-plain if a proxy terminates TLS"
             ));
         }
-        Ok(arguments)
+        let idle = self.gateway_idle.map(|it| format!("--gateway-idle={it}"));
+        Ok(arguments
+            .into_iter()
+            .map(str::to_owned)
+            .chain(idle)
+            .collect())
     }
 }

@@ -46,6 +46,11 @@ impl Health {
             .is_some_and(|it| text(it, "absence").contains("was removed"))
     }
 
+    /// Returns the reason why the host's gateway does not listen.
+    pub fn gateway_failure(&self, host: &str) -> Option<&str> {
+        self.host(host)?["gateway_failure"].as_str()
+    }
+
     /// Returns the fingerprint of the host's program, if the host answered.
     pub fn program(&self, host: &str) -> Option<&str> {
         self.host(host)?["program"].as_str()

@@ -28,8 +28,6 @@ securityContext:
 /// The settings of every container. A template may add to the list at the end.
 const CONTAINER: &str = "\
 image: <image>
-resources:
-  requests: {cpu: 250m, memory: 256Mi}
 securityContext:
   allowPrivilegeEscalation: false
   readOnlyRootFilesystem: true
@@ -37,6 +35,10 @@ securityContext:
 env:
   - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
   - {name: NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}";
+
+const RESOURCES: &str = "\
+resources:
+  requests: {cpu: 250m, memory: 256Mi}";
 
 const MOUNTS: &str = "\
 - {name: secret, mountPath: /secret, readOnly: true}
@@ -69,6 +71,8 @@ pub struct Manifest<'a> {
     pub metrics: u16,
     /// The port of the HTTP gateway.
     pub gateway: Option<(u16, Scheme)>,
+    pub gateway_idle: Option<u32>,
+    pub process: &'a super::ProcessOptions,
     /// The number of hosts that may be stopped at the same time.
     pub tolerance: u32,
     /// The arguments of `main`, if it is to be kept running.
@@ -77,6 +81,11 @@ pub struct Manifest<'a> {
     pub backup: Option<&'a str>,
     /// Whether the restore keeps the gateway's tokens.
     pub keeps_tokens: bool,
+}
+
+/// Kubernetes expands `$(NAME)` in arguments and variables; doubling the sign escapes it.
+fn argument(text: &str) -> Value {
+    Value::from(text.replace('$', "$$"))
 }
 
 impl Manifest<'_> {
@@ -128,6 +137,7 @@ impl Manifest<'_> {
     fn applicable_lines(&self, template: &str) -> String {
         let holds = |condition| {
             (condition == "tokens" && self.keeps_tokens)
+                || (condition == "idle" && self.gateway.and(self.gateway_idle).is_some())
                 || matches!(
                     (condition, self.gateway),
                     ("gateway", Some(_))
@@ -163,12 +173,26 @@ impl Manifest<'_> {
         text + rest
     }
 
+    fn container(&self) -> String {
+        let variables = self.process.variables().into_iter();
+        let variables = variables
+            .map(|(name, value)| format!("\n  - {{name: \"{name}\", value: {}}}", argument(value)));
+        self.fill(CONTAINER) + &String::from_iter(variables)
+    }
+
     fn value(&self, word: &str) -> String {
-        // Kubernetes expands `$(NAME)` in arguments; doubling the sign escapes it.
-        let argument = |text: &str| Value::from(text.replace('$', "$$"));
         match word {
             "pod" => self.fill(POD),
-            "container" => self.fill(CONTAINER),
+            "container" => format!("{RESOURCES}\n{}", self.container()),
+            // Kubernetes evicts the pods that use more memory than they request.
+            "host-container" => match self.process.memory_mib {
+                Some(mib) => format!(
+                    "resources:\n  requests: {{cpu: 250m, memory: {mib}Mi}}\n  limits: {{memory: {mib}Mi}}\n{}",
+                    self.container()
+                ),
+                None => self.value("container"),
+            },
+            "idle" => self.gateway_idle.unwrap_or_default().to_string(),
             "mounts" => self.fill(MOUNTS),
             "volumes" => self.fill(VOLUMES),
             "claim" => self.fill(CLAIM),

@@ -46,7 +46,7 @@ impl Waiting {
 /// A host that did not come up.
 pub(super) struct Unready {
     pub what: String,
-    /// Whether its process keeps exiting, as opposed to being slow.
+    /// Whether its process keeps exiting or its gateway is down, as opposed to being slow.
     pub keeps_failing: bool,
 }
 
@@ -124,6 +124,27 @@ impl Deployment {
                 .attempt(&self.kernel(machine, "status --ready"))
         };
         Ok(self.poll(machine, READY_TIMEOUT, ready)?.map(drop))
+    }
+
+    /// Checks the gateway of a host that has been restarted. The host runs without it, so an upgrade could
+    /// otherwise take all gateways down, one by one.
+    pub(super) fn check_gateway(&self, machine: &Machine) -> Result<Result<(), Unready>, Failure> {
+        if !super::unit::has_option(&self.service.unit("run"), "--gateway") {
+            return Ok(Ok(()));
+        }
+        let health = self.health(machine)?.ok();
+        Ok(
+            match health
+                .as_ref()
+                .and_then(|it| it.gateway_failure(&machine.host))
+            {
+                None => Ok(()),
+                Some(why) => Err(Unready {
+                    what: format!("the gateway on {} is down: {why}", machine.name()),
+                    keeps_failing: true,
+                }),
+            },
+        )
     }
 
     /// Waits until the host answers, which it does even without a quorum.

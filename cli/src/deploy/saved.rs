@@ -17,6 +17,8 @@ pub struct Saved {
     pub metrics: Option<String>,
     #[serde(flatten)]
     pub http: super::GatewayOptions,
+    #[serde(flatten)]
+    pub process: super::ProcessOptions,
     pub service: bool,
     pub arguments: Vec<String>,
     pub writable: Vec<String>,
@@ -72,8 +74,13 @@ impl Saved {
             http: if given.http.gateway.is_some() || given.http.gateway_plain {
                 given.http.clone()
             } else {
-                last.http
+                let gateway_idle = given.http.gateway_idle.or(last.http.gateway_idle);
+                super::GatewayOptions {
+                    gateway_idle,
+                    ..last.http
+                }
             },
+            process: given.process.or(last.process),
             service: given.service || last.service,
             arguments: list(&given.arguments, last.arguments),
             writable: list(&given.writable, last.writable),

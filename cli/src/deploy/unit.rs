@@ -12,6 +12,7 @@ pub struct Service {
     options: String,
     /// The folders besides the data folder that the service may write to.
     writable: Vec<String>,
+    process: super::ProcessOptions,
 }
 
 const USER_CHARACTERS_MAX: usize = 32;
@@ -63,6 +64,7 @@ impl Service {
             program: program.to_owned(),
             options,
             writable: Vec::new(),
+            process: super::ProcessOptions::default(),
         }
     }
 
@@ -72,8 +74,8 @@ impl Service {
     }
 
     /// Adds the options of the gateway.
-    pub fn with_gateway(mut self, arguments: &[&str]) -> Self {
-        let word = |it: &&str| {
+    pub fn with_gateway(mut self, arguments: &[String]) -> Self {
+        let word = |it: &String| {
             if it.starts_with("--") {
                 format!(" {it}")
             } else {
@@ -83,6 +85,10 @@ impl Service {
         self.options
             .insert_str(0, &arguments.iter().map(word).collect::<String>());
         self
+    }
+
+    pub fn with_process(self, process: super::ProcessOptions) -> Self {
+        Self { process, ..self }
     }
 
     /// Lets the service write to these folders.
@@ -200,6 +206,19 @@ impl Service {
             self.program,
             self.executable("current"),
             options = self.options,
+        );
+        for (name, value) in self.process.variables() {
+            // Unlike in `ExecStart`, `$` has no special meaning here.
+            let _ = writeln!(
+                unit,
+                "Environment={}",
+                quoted(&format!("{name}={value}")).replace("$$", "$")
+            );
+        }
+        unit.extend(
+            self.process
+                .memory_mib
+                .map(|it| format!("MemoryMax={it}M\n")),
         );
         for folder in &self.writable {
             let _ = match folder.strip_prefix("/run/") {

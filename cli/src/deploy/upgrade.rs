@@ -104,7 +104,11 @@ impl Deployment {
                     true => self.comes_up(machine)?,
                     false => self.try_wait(machine)?,
                 };
-                match waited {
+                let checked = match waited {
+                    Ok(()) => self.check_gateway(machine)?,
+                    unready => unready,
+                };
+                match checked {
                     Ok(()) => Ok(()),
                     Err(unready) if unready.keeps_failing => {
                         Err(self.undo(&[machine], unready.what))

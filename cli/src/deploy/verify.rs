@@ -28,6 +28,14 @@ impl Deployment {
         self.machines
             .iter()
             .try_for_each(|machine| self.wait(machine))?;
+        for machine in &self.machines {
+            self.check_gateway(machine)?.map_err(|it| {
+                Failure::world_with_help(
+                    it.what,
+                    "the host runs, and starts its gateway once the cause is removed",
+                )
+            })?;
+        }
         self.wait_for_migrations()?;
         if !self.service.has_main() {
             return Ok(());

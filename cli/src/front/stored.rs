@@ -14,6 +14,7 @@ mod calls;
 mod classes;
 mod deployed;
 mod gateway;
+mod http;
 mod incomplete;
 mod keyed;
 mod migrations;
@@ -66,6 +67,7 @@ pub fn schema(program: &Program) -> Schema {
         classes: classes.collect(),
         enums: enums.collect(),
         functions: blocks::functions(program),
+        http: http::of(program),
         is_complete: true,
         has_typed_results: true,
     }
@@ -93,6 +95,7 @@ pub fn misfits(program: &Program, deployed: &Schema) -> Vec<Diagnostic> {
     found.extend(compared.missing_facts());
     found.extend(blocks::exposed_functions(program, &deployed.functions));
     found.extend(gateway::renamed(program, deployed));
+    found.extend(http::broken(program, deployed, &found));
     for error in gateway::untyped_results(program, deployed) {
         // It replaces the warning that the method has changed.
         found.retain(|it| it.span != error.span || it.code != METHOD_CHANGED);

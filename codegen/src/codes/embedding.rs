@@ -64,4 +64,16 @@ rules! {
     /// If the direct call is intended, mark the function with `#[expect(clippy::disallowed_methods,
     /// reason = "…")]`. This silences both this warning and clippy.
     DIRECT_USE = "W0701" Warning "Rust code bypasses the simulator";
+
+    /// `cmsl openapi` has found a name that openapi-python-client also uses in the code that it generates. The
+    /// client then fails, returns a `dict` instead of an object, or sends the wrong arguments. The gateway and
+    /// other generators handle the name correctly.
+    ///
+    /// These names are affected, in any case and with any underscores:
+    ///
+    /// - Attributes and parameters: `d`, `cls`, `cast`, `field_dict`, `to_dict`, `from_dict`,
+    ///   `additional_properties` and `additional_keys`.
+    /// - Parameters of methods that accept `GET`: also `params`, `headers`, `quote` and `sync_detailed`.
+    /// - Classes in results: `response`, `unset`, `cast` and `d`.
+    GENERATOR_NAME = "W0702" Warning "a client generator mishandles a name";
 }

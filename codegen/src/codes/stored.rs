@@ -207,4 +207,12 @@ rules! {
     ///
     /// Move the new code into another class, or upgrade those programs together with the hosts.
     BLOCKS_UNFIT = "W0809" Warning "atomic blocks can no longer call a class";
+
+    /// An edit breaks HTTP callers that were written for the deployed program: the gateway refuses their
+    /// requests, or its responses lack something or have another form. The message names the change.
+    ///
+    /// These edits are safe: new methods, new attributes in results, parameters with constant default values,
+    /// and attributes in arguments that have a constant initial value or none. For any other change, add a
+    /// method beside the old one, or change the callers together with the hosts.
+    HTTP_CHANGED = "W0810" Warning "an edit breaks HTTP callers";
 }

@@ -1,6 +1,7 @@
 //! Generates the description that the HTTP gateway follows when it converts between JSON and calls.
 //! It consists of tables, so a gateway adds no code for the program's types.
 
+mod interface;
 mod json;
 mod openapi;
 mod schemas;
@@ -14,6 +15,7 @@ use super::Emitter;
 use super::literal::{number, string};
 use super::service::Raises;
 use crate::ir::{CallTarget, ClassId, ClassKind, Exposed, FunctionId, Gateway, Program, Type};
+pub use interface::{HttpItem, HttpValue, generator_warnings, http_interface};
 use json::Json;
 pub use openapi::openapi;
 
@@ -228,10 +230,15 @@ impl Emitter<'_> {
             let (own, inverse) = (place(field), program.field(field).inverse.map(place));
             inverse.map_or(quote!((#own, None)), |it| quote!((#own, Some(#it))))
         });
-        let required = program.json_fields(id).into_iter();
-        let required = required
+        let initial = program.json_fields(id).into_iter();
+        let initial = initial
             .filter(|&it| program.field(it).init.is_some())
-            .map(place);
+            .map(|field| {
+                let (own, value) = (place(field), json::initial(program, field));
+                value
+                    .map(|it| string(&it.to_string()))
+                    .map_or(quote!((#own, None)), |it| quote!((#own, Some(#it))))
+            });
         quote! {
             cmsl_gateway::Class {
                 name: #name,
@@ -240,7 +247,7 @@ impl Emitter<'_> {
                 is_tagged: #is_tagged,
                 is_cyclic: #is_cyclic,
                 members: &[#(#members),*],
-                required: &[#(#required),*],
+                initial: &[#(#initial),*],
             }
         }
     }

@@ -276,6 +276,8 @@ pub struct Field {
     /// The initial value, evaluated for each new object before the constructor runs. It cannot use
     /// `this`. If `None`, the attribute starts with the zero value of its type.
     pub init: Option<Expr>,
+    /// The initial value with its constant parts evaluated, for the gateway.
+    pub folded_init: Option<Expr>,
     pub is_public: bool,
     /// The attribute of the related class that the runtime keeps in sync with this one: when `a`
     /// refers to `b` through this attribute, `b` refers to `a` through the inverse. Set on both

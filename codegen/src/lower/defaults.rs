@@ -74,7 +74,7 @@ impl<'a> Checker<'a> {
         self.defaults.insert(target, defaults);
     }
 
-    fn fold_default(&mut self, value: &mut Expr) {
+    pub(super) fn fold_default(&mut self, value: &mut Expr) {
         match (self.evaluate(value), &mut value.kind) {
             (Ok(Some(literal)), kind) => *kind = ExprKind::Literal(literal),
             (_, ExprKind::Collection(_, parts) | ExprKind::Builtin(_, parts)) => {

@@ -200,7 +200,10 @@ impl<'a> Checker<'a> {
                 self.add_class_facts(class, ClassPart::InitialValues, facts);
                 init
             });
+            let mut folded = init.clone();
+            folded.iter_mut().for_each(|value| self.fold_default(value));
             if let Some(field) = self.program.fields.get_mut(index) {
+                field.folded_init = folded;
                 field.length = length;
                 field.init = init;
             }

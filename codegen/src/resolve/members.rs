@@ -122,6 +122,7 @@ impl<'a> Checker<'a> {
             ty,
             length: None,
             init: None,
+            folded_init: None,
             is_public: member.access == ast::Access::Public,
             inverse: None,
             multiplicity,

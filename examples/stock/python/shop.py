@@ -20,8 +20,24 @@ from stock_client.types import Response
 
 T = TypeVar("T")
 
+
+class RepeatableError(Exception):
+    """The request may be repeated."""
+
+
+def check_status(response: httpx.Response) -> None:
+    """Runs before the client parses the body, which is not JSON if a proxy has answered."""
+    if response.status_code in (408, 429) or response.status_code >= 500:
+        raise RepeatableError
+
+
 CLIENTS = [
-    AuthenticatedClient(url, token=os.environ["TOKEN"], timeout=httpx.Timeout(30))
+    AuthenticatedClient(
+        url,
+        token=os.environ["TOKEN"],
+        timeout=httpx.Timeout(45),
+        httpx_args={"event_hooks": {"response": [check_status]}},
+    )
     for url in os.environ.get("GATEWAYS", "http://127.0.0.1:8080").split(",")
 ]
 
@@ -31,10 +47,8 @@ def once(send: Callable[[AuthenticatedClient, str], Response[T]]) -> T | None:
     key = str(uuid.uuid4())
     for client in itertools.islice(itertools.cycle(CLIENTS), 30):
         try:
-            response = send(client, key)
-            if response.status_code != 429 and response.status_code < 500:
-                return response.parsed
-        except httpx.TransportError:
+            return send(client, key).parsed
+        except (httpx.TransportError, RepeatableError):
             pass
         time.sleep(1)
     raise TimeoutError(f"the outcome of the request with the key {key} is unknown")

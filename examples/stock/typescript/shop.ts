@@ -17,7 +17,7 @@ async function once<T extends { response: Response }>(send: Send<T>): Promise<T>
   const params = { path: { server: "berlin" }, header: { "Idempotency-Key": key } };
   for (let attempt = 0; attempt < 30; attempt++) {
     const answer = await send(clients[attempt % clients.length], params).catch(() => null);
-    if (answer && answer.response.status !== 429 && answer.response.status < 500) return answer;
+    if (answer && ![408, 429].includes(answer.response.status) && answer.response.status < 500) return answer;
     await sleep(1000);
   }
   throw new Error(`the outcome of the request with the key ${key} is unknown`);

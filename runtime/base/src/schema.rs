@@ -10,11 +10,13 @@
 //! its oldest name, under which all versions of the program store it.
 
 mod file;
+mod http;
 pub mod migration;
 mod signature;
 mod types;
 
 pub use file::{Attribute, Class, Enumeration, FORMAT, Invariant, Method, Schema};
+pub use http::{HttpItem, HttpValue};
 pub use signature::Signature;
 pub use types::{Kind, Type, with_class_names};
 pub use types::{place_of, whole};

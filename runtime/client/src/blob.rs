@@ -25,6 +25,7 @@ mod map;
 mod message;
 mod staging;
 mod survey;
+mod tag;
 
 pub use call::{
     COMMAND, Change, Command, Commit, Failure, Page, QUERY, Query, Reply, SizeChange, Start, TUNED,
@@ -41,6 +42,7 @@ pub use map::{Map, Update, check_name};
 pub use message::{Answer, Request};
 pub use staging::{Staging, StripeWrite};
 pub use survey::{garbage, is_due_for_scrub};
+pub use tag::{Condition, Tag, Tags};
 
 /// Maximum number of bytes that one call reads or writes.
 pub const CALL_BYTES_MAX: usize = 16 << 20;

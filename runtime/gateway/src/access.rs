@@ -5,39 +5,51 @@ use crate::gateway::Gateway;
 use crate::problem::{self, Problem};
 use axum::http::HeaderMap;
 use axum::http::header::AUTHORIZATION;
-use cmsl_runtime::call::directory::Token;
+use cmsl_runtime::call::directory::{Token, TokenDigest, Tokens};
 use std::sync::Arc;
 
 /// The sender of a request, with its token if it has shown one.
-pub struct Caller(Option<Arc<Token>>);
+#[derive(Clone)]
+pub struct Caller(Option<(Arc<Token>, TokenDigest)>);
+
+const UNKNOWN: &str = "the token is unknown, or has been revoked";
 
 const NO_TOKEN: &str = "send the header `Authorization: Bearer TOKEN`, with a token from `cmsl run` or from the program's `kernel token`";
 
 impl Caller {
-    /// Fails if the request has a token that is invalid, even if it needs none.
+    /// Fails if the request has a token that is invalid, even if it needs none: as an anonymous request, a
+    /// repetition would have another request id. Other schemes than `Bearer` are the logins of a proxy.
     pub async fn of(gateway: &Gateway, headers: &HeaderMap) -> Result<Self, Problem> {
         let Some(header) = headers.get(AUTHORIZATION) else {
             return Ok(Self(None));
         };
-        let parts = header.to_str().ok().and_then(|it| it.split_once(' '));
-        let Some((_, secret)) = parts.filter(|it| it.0.eq_ignore_ascii_case("bearer")) else {
-            return Err(Problem::new(problem::UNAUTHORIZED, NO_TOKEN));
+        let secret = match header.to_str().ok().and_then(|it| it.split_once(' ')) {
+            Some((scheme, secret)) if scheme.eq_ignore_ascii_case("bearer") => secret,
+            Some(_) => return Ok(Self(None)),
+            None => return Err(Problem::new(problem::UNAUTHORIZED, NO_TOKEN)),
         };
         let digest = Token::digest_of(secret.trim().as_bytes());
-        match gateway
+        let token = gateway
             .look_up(|it| it.tokens.with_digest(&digest).cloned())
-            .await?
-        {
-            Some(token) => Ok(Self(Some(token))),
-            None => Err(Problem::new(
-                problem::UNAUTHORIZED,
-                "the token is unknown, or has been revoked",
-            )),
-        }
+            .await?;
+        let token = token.ok_or_else(|| Problem::new(problem::UNAUTHORIZED, UNKNOWN))?;
+        Ok(Self(Some((token, digest))))
+    }
+
+    /// Returns the caller with the rights that its secret has among these tokens.
+    pub fn among(&self, tokens: &Tokens) -> Result<Self, Problem> {
+        let Some((_, digest)) = self.0 else {
+            return Ok(Self(None));
+        };
+        let token = tokens
+            .with_digest(&digest)
+            .ok_or_else(|| Problem::new(problem::UNAUTHORIZED, UNKNOWN))?;
+        Ok(Self(Some((Arc::clone(token), digest))))
     }
 
     pub fn token(&self) -> Result<&Token, Problem> {
-        (self.0.as_deref()).ok_or_else(|| Problem::new(problem::UNAUTHORIZED, NO_TOKEN))
+        let token = self.0.as_ref().map(|it| &*it.0);
+        token.ok_or_else(|| Problem::new(problem::UNAUTHORIZED, NO_TOKEN))
     }
 
     /// Checks that the token covers a path, or some path that starts with these parts.
@@ -79,7 +91,7 @@ impl Caller {
     /// Returns the request id for an idempotency key. It includes the name of the token, so that callers
     /// cannot see each other's replies. Servers store these ids, so the hash must not change.
     pub fn request_id(&self, key: &[u8]) -> Option<[u8; 16]> {
-        let name = self.0.as_ref().map_or("", |token| &token.name);
+        let name = self.0.as_ref().map_or("", |(token, _)| &token.name);
         // Names contain no control characters. The first byte separates these ids from those of Rust programs.
         let mut hasher = blake3::Hasher::new();
         hasher

@@ -47,6 +47,7 @@ pub struct Class {
     pub is_cyclic: bool,
     /// The index of each public attribute, and that of its inverse in the related class.
     pub members: &'static [(usize, Option<usize>)],
-    /// The indices of the attributes with an initial value, which an argument must not omit.
-    pub required: &'static [usize],
+    /// The index of each attribute with an initial value, and that value as JSON. An argument must have the
+    /// attributes whose values are not constant.
+    pub initial: &'static [(usize, Option<&'static str>)],
 }

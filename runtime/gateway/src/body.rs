@@ -99,7 +99,14 @@ pub async fn read_json(
 ) -> Result<Vec<u8>, Problem> {
     let (mut body, mut bytes) = (Limited::new(headers, body, JSON_BYTES_MAX)?, Vec::new());
     let deadline = Instant::now() + TIMEOUT;
-    while let Some(piece) = body.next(deadline).await? {
+    // A final status would tell the client that an earlier attempt with this key has failed too.
+    let broken = |problem: Problem| match headers.contains_key("idempotency-key")
+        && !problem.is(problem::TOO_LARGE)
+    {
+        true => problem.for_now("repeat the request"),
+        false => problem,
+    };
+    while let Some(piece) = body.next(deadline).await.map_err(broken)? {
         if bytes.is_empty() && !is_json(headers) {
             let detail = "send the header `Content-Type: application/json` and a body in UTF-8, as `curl --json` does";
             return Err(Problem::new(problem::UNSUPPORTED_MEDIA_TYPE, detail));

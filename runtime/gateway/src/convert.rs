@@ -15,7 +15,7 @@ mod scalar;
 use cmsl_runtime::object::reference_tag::{GROUP, KEY, KEYED, NULL, OBJECT, SERVER};
 
 pub use arguments::{Arguments, Source, encode, fingerprint_of, home_of};
-pub use json::shown;
+pub use json::{Json, shown};
 pub use results::{Outcome, decode};
 
 /// Maximum nesting of arrays and objects, in requests and in responses.

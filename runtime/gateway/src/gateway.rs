@@ -9,6 +9,7 @@ use crate::history::{History, Past};
 use crate::metrics::Metrics;
 use crate::model::{Method, Model};
 use crate::problem::{self, Problem};
+use crate::revocations::Revocations;
 use cmsl_runtime::embed::upstream::Upstream;
 use cmsl_runtime::kernel::directory::{Catalogue, Entry};
 use cmsl_runtime::kernel::gateway::LocalHost;
@@ -32,6 +33,7 @@ pub struct Gateway {
     pub upstream: Upstream,
     pub capacity: Capacity,
     pub metrics: Arc<Metrics>,
+    pub revocations: Revocations,
     /// Set when the host stops.
     pub stopping: watch::Sender<bool>,
     history: OnceLock<History>,
@@ -48,6 +50,7 @@ impl Gateway {
             upstream: Upstream::new(api.code, host, CALLS_MAX + OWN_SESSIONS),
             capacity: Capacity::new(),
             metrics: Arc::default(),
+            revocations: Revocations::default(),
             stopping: watch::Sender::new(false),
             history: OnceLock::new(),
             caught_up: Mutex::default(),

@@ -17,7 +17,9 @@ mod history;
 mod metrics;
 mod model;
 mod names;
+mod patterns;
 mod problem;
+mod revocations;
 mod routes;
 mod server;
 

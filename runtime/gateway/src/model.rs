@@ -1,6 +1,7 @@
 //! The program's description in the form that the converter follows, with its types parsed.
 
 use crate::api::{self, Api};
+use crate::convert::Json;
 use cmsl_runtime::object::{ClassInfo, described_class};
 use cmsl_runtime::schema::{self, Kind};
 use std::collections::BTreeMap;
@@ -86,6 +87,8 @@ pub struct Class {
     pub layout: Arc<Layout>,
     /// The indices of the class and of its subclasses.
     pub family: Vec<usize>,
+    /// [`api::Class::initial`], parsed.
+    pub initial: Vec<(usize, Option<Json<'static>>)>,
 }
 
 pub struct Method {
@@ -166,6 +169,11 @@ impl Model {
                 info,
                 layout: Arc::new(model.parse_layout(&definition).expect(valid)),
                 definition,
+                initial: about
+                    .initial
+                    .iter()
+                    .map(|it| (it.0, it.1.and_then(|it| Json::parse(it.as_bytes()).ok())))
+                    .collect(),
                 family: [index].into_iter().chain(derived.map(|it| it.0)).collect(),
             });
         }

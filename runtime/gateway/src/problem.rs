@@ -24,6 +24,8 @@ pub const FORBIDDEN: Kind = (StatusCode::FORBIDDEN, "forbidden");
 pub const NOT_FOUND: Kind = (StatusCode::NOT_FOUND, "not_found");
 pub const METHOD_NOT_ALLOWED: Kind = (StatusCode::METHOD_NOT_ALLOWED, "method_not_allowed");
 pub const REQUEST_TIMEOUT: Kind = (StatusCode::REQUEST_TIMEOUT, "request_timeout");
+pub const CONDITION_FAILED: Kind = (StatusCode::PRECONDITION_FAILED, "condition_failed");
+pub const BAD_CHECKSUM: Kind = (StatusCode::BAD_REQUEST, "bad_checksum");
 pub const TOO_LARGE: Kind = (StatusCode::PAYLOAD_TOO_LARGE, "too_large");
 pub const UNSUPPORTED_MEDIA_TYPE: Kind =
     (StatusCode::UNSUPPORTED_MEDIA_TYPE, "unsupported_media_type");
@@ -67,6 +69,10 @@ impl Problem {
     /// Turns a final problem into one after which the request may be repeated.
     pub fn for_now(self, why: &str) -> Self {
         Self::new(UNAVAILABLE, format!("{}; {why}", self.0.detail))
+    }
+
+    pub fn is(&self, (_, title): Kind) -> bool {
+        self.0.title == title
     }
 
     pub fn new((status, title): Kind, detail: impl Into<String>) -> Self {

@@ -12,7 +12,7 @@ use crate::problem::{self, Problem};
 use axum::Router;
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, Request, State};
-use axum::http::header::{ALLOW, AUTHORIZATION, CONTENT_RANGE, CONTENT_TYPE, RANGE, RETRY_AFTER};
+use axum::http::header::{ALLOW, CONTENT_RANGE, ETAG, RETRY_AFTER};
 use axum::http::{HeaderValue, Method, Uri};
 use axum::response::{IntoResponse, Response};
 use axum::routing::any;
@@ -21,12 +21,12 @@ use cmsl_runtime::kernel::gateway::NOT_BYZANTINE;
 use cmsl_runtime::kernel::monitoring::log::Level;
 use std::sync::Arc;
 use std::time::Duration;
-use tower_http::cors::{AllowOrigin, CorsLayer};
+use tower_http::cors::{AllowHeaders, AllowOrigin, CorsLayer};
 
-pub use pages::Docs;
+pub use pages::{Docs, ready};
 
 type Answer = Result<Response, Problem>;
-type Segments<T> = Result<Path<T>, PathRejection>;
+type Segments = Result<Path<Vec<String>>, PathRejection>;
 
 /// Returns the routes for a Rust service. In a Byzantine cluster, they refuse every request.
 pub fn router(api: &'static Api, node: &Node) -> Router {
@@ -79,18 +79,14 @@ pub fn routes(gateway: Arc<Gateway>, docs: Docs) -> Router {
     }
 }
 
-async fn call(
-    State(gateway): State<Arc<Gateway>>,
-    path: Segments<[String; 3]>,
-    request: Request,
-) -> Response {
+async fn call(State(gateway): State<Arc<Gateway>>, path: Segments, request: Request) -> Response {
     let answer = async { calls::answer(&gateway, &decoded(path)?, None, request).await };
     counted(&gateway, answer.await)
 }
 
 async fn keyed_call(
     State(gateway): State<Arc<Gateway>>,
-    path: Segments<[String; 4]>,
+    path: Segments,
     request: Request,
 ) -> Response {
     let answer = async {
@@ -100,18 +96,18 @@ async fn keyed_call(
     counted(&gateway, answer.await)
 }
 
-async fn blob(
-    State(gateway): State<Arc<Gateway>>,
-    path: Segments<[String; 2]>,
-    request: Request,
-) -> Response {
+async fn blob(State(gateway): State<Arc<Gateway>>, path: Segments, request: Request) -> Response {
     let answer = async { blobs::answer(&gateway, decoded(path)?, request).await };
     counted(&gateway, answer.await)
 }
 
-fn decoded<T>(path: Segments<T>) -> Result<T, Problem> {
-    path.map(|it| it.0)
-        .map_err(|why| Problem::new(problem::BAD_REQUEST, why.body_text()))
+/// Returns the last captures of the path. Any others belong to the router of a Rust service.
+fn decoded<const N: usize>(path: Segments) -> Result<[String; N], Problem> {
+    let invalid = |why| Problem::new(problem::BAD_REQUEST, why);
+    let Path(mut all) = path.map_err(|why| invalid(why.body_text()))?;
+    let own = all.split_off(all.len().saturating_sub(N));
+    own.try_into()
+        .map_err(|_| invalid("the path is incomplete".to_owned()))
 }
 
 fn counted(gateway: &Gateway, answer: Answer) -> Response {
@@ -137,13 +133,7 @@ fn cors(origins: &'static [&'static str]) -> CorsLayer {
             listed()
         })
         .allow_methods([Method::GET, Method::POST, Method::PUT, Method::DELETE])
-        .allow_headers([
-            AUTHORIZATION,
-            CONTENT_TYPE,
-            RANGE,
-            headers::IDEMPOTENCY_KEY,
-            headers::PREFER,
-        ])
-        .expose_headers([CONTENT_RANGE, RETRY_AFTER])
+        .allow_headers(AllowHeaders::mirror_request())
+        .expose_headers([CONTENT_RANGE, ETAG, RETRY_AFTER])
         .max_age(Duration::from_secs(600))
 }

@@ -21,6 +21,7 @@ mod load;
 mod operator;
 mod polling;
 pub mod probe;
+mod probes;
 mod rebalance;
 mod request_ids;
 mod reset_clock;
@@ -53,6 +54,7 @@ use hosts::{first_host, join, run};
 pub use keys::{ClientKey, admit, list as list_keys, rotate};
 pub use load::{Load, load};
 pub use operator::{Operator, keygen, renew};
+pub use probes::prestop;
 pub use rebalance::rebalance;
 pub use request_ids::set_request_ids;
 pub use reset_clock::reset_clock;
@@ -73,6 +75,26 @@ pub enum Shown {
     Json,
     /// No output (`--ready`). The command fails unless this host is ready.
     Ready,
+}
+
+/// A check of one host, by an orchestrator.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Check {
+    /// `status --alive`
+    Alive,
+    /// `status --serving`
+    Serving,
+}
+
+impl Check {
+    /// # Errors
+    /// The reason why the host with this data folder fails the check.
+    pub fn run(self, data: &Path) -> Result<(), CommandError> {
+        match self {
+            Self::Alive => probes::alive(data),
+            Self::Serving => probes::serving(data),
+        }
+    }
 }
 
 /// A validated `kernel` command.
@@ -119,6 +141,10 @@ pub enum Command {
         /// The output format.
         shown: Shown,
     },
+    /// Check the host with this data folder.
+    Check(Check, PathBuf),
+    /// Wait until the host with this data folder can be stopped without harm.
+    Prestop(PathBuf),
     /// Write a backup.
     Backup {
         /// The file to write.
@@ -355,6 +381,7 @@ fn convert(program: &str, matches: &ArgMatches) -> Result<Command, String> {
             let server = positional(matches, "SERVER")?.to_owned();
             Command::RequestIds(server, mebibytes, cluster(matches)?)
         }
+        "prestop" => Command::Prestop(required(matches, "data")?.into()),
         "token" => Command::Token(tokens::convert(matches)?, cluster(matches)?),
         "keys" if is_set(matches, "json") => Command::Keys(cluster(matches)?, Shown::Json),
         "keys" => Command::Keys(cluster(matches)?, Shown::Text),
@@ -448,6 +475,11 @@ fn rotate_command(matches: &ArgMatches) -> Result<Command, String> {
 }
 
 fn status_command(matches: &ArgMatches) -> Result<Command, String> {
+    for (flag, check) in [("alive", Check::Alive), ("serving", Check::Serving)] {
+        if is_set(matches, flag) {
+            return Ok(Command::Check(check, required(matches, "data")?.into()));
+        }
+    }
     let shown = match (is_set(matches, "json"), is_set(matches, "ready")) {
         (true, _) => Shown::Json,
         (_, true) => Shown::Ready,

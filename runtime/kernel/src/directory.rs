@@ -37,7 +37,9 @@ pub use placement::{HostLoad, PlacementRequest, TooFewHosts, place};
 pub use version::ClusterVersion;
 
 use super::replication::{ProtocolRecord, Requirements, requirements};
-use cmsl_base::identity::{HostId, KEYED_VERSION, LOAD_VERSION, PublicKey, ServerId};
+use cmsl_base::identity::{
+    CAPTURE_VERSION, HostId, KEYED_VERSION, LOAD_VERSION, PublicKey, ServerId,
+};
 use cmsl_base::mutex::Mutex;
 use cmsl_base::sorted::SortedMap;
 use cmsl_base::wire::Wire;
@@ -183,6 +185,15 @@ impl Directory {
             DirectoryCall::Coordinate(server) => done(self.coordinate(*server)),
             DirectoryCall::Drained(server) => done(self.drained(*server)),
             DirectoryCall::Fence(servers) => done(Some(self.fence(servers))),
+            DirectoryCall::BackedUp(time) => done(
+                (self.live.version.active >= CAPTURE_VERSION && *time != self.live.backed_up).then(
+                    || Change {
+                        tokens: Some(Arc::clone(&self.live.tokens)),
+                        backed_up: Some(*time),
+                        ..nothing
+                    },
+                ),
+            ),
             DirectoryCall::Readmit(server) => done(self.readmit(*server)),
             DirectoryCall::Publish(servers) => match self.publish(servers) {
                 Ok(change) => done(Some(change)),

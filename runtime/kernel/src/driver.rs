@@ -67,7 +67,7 @@ pub use {
     shutdown::{Departure, POLL_INTERVAL, Shutdown},
 };
 
-use super::gateway::{Attachment, LocalHost, Metrics};
+use super::gateway::{Attachment, LocalHost, Report};
 use super::host::{Event, Host};
 use super::job::{Finished, Job};
 use super::replica::ClientId;
@@ -88,6 +88,7 @@ use dialer::Dialer;
 use ending::Ending;
 use event_queue::{EventQueue, ThreadKind};
 use logger::Logger;
+pub use logger::with_priority;
 use oversized_methods::Greedy;
 use priority::Turns;
 use replies::Replies;
@@ -114,8 +115,7 @@ pub(crate) struct Driver {
     main: Mutex<Option<service::MainState>>,
     /// The list of hosts, shared with clients in this process, which may outlive the kernel.
     known: Arc<Mutex<Vec<Known>>>,
-    /// Returns the metrics of the gateway, if the host has one.
-    gateway_metrics: OnceLock<Arc<OnceLock<Metrics>>>,
+    report: OnceLock<Arc<Report>>,
     me: HostId,
     /// The access rules for connections.
     access: Arc<Access>,
@@ -361,8 +361,7 @@ impl Driver {
         };
         let has_version_3 =
             result_types::are_declared_same() || self.core.lock().host.may_serve_under_version_3();
-        self.gateway_metrics
-            .get_or_init(|| Arc::clone(&host.metrics));
+        self.report.get_or_init(|| Arc::clone(&host.report));
         host.kernel.get_or_init(|| Attachment {
             directory: self.core.lock().host.share_directory(),
             known: Arc::clone(&self.known),

@@ -9,38 +9,75 @@ use crate::options::arguments::{is_set, option, switch, value};
 use clap::{Arg, ArgMatches};
 use cmsl_base::identity::{Known, Secret, WAITING_VERSION};
 use cmsl_base::mutex::Mutex;
-use std::net::{Ipv4Addr, SocketAddr};
+use cmsl_client::contact::is_address;
+use cmsl_net::status::ProcessStatus;
+use std::net::SocketAddr;
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 pub use cmsl_client::contact::NOT_BYZANTINE;
 
-/// Binds the gateway's port and loads its certificate.
-type Prepare = dyn Fn(&GatewayOptions) -> Result<Prepared, String> + Send + Sync;
+/// The gateway of a program.
+pub trait Offer: Send + Sync {
+    /// Creates the gateway's threads.
+    ///
+    /// # Errors
+    /// If that fails, or with [`Start::Strict`] if the gateway cannot listen.
+    fn prepare(&self, options: &GatewayOptions, start: Start) -> Result<Prepared, String>;
+
+    /// Returns the reason why the pattern of a token matches nothing. `servers` has the class and the name of each
+    /// named server.
+    fn mismatch(&self, pattern: &str, servers: &[(&str, &str)]) -> Option<String>;
+}
+
+/// Decides what happens if the gateway cannot bind its port or load its certificate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Start {
+    /// The host does not start.
+    Strict,
+    /// The host starts, and the gateway keeps trying.
+    Lenient,
+}
 
 /// Starts to answer requests for a host. Dropping the result stops the gateway.
 pub type Prepared = Box<dyn FnOnce(LocalHost) -> Box<dyn Send>>;
 
-static OFFERED: OnceLock<Box<Prepare>> = OnceLock::new();
+static OFFERED: OnceLock<Box<dyn Offer>> = OnceLock::new();
+
+/// Default time after which the gateway closes a connection without requests.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(75);
+const IDLE_SECONDS: RangeInclusive<u64> = 1..=86_400;
 
 /// Makes `--gateway` available in this process.
-pub fn offer(prepare: Box<Prepare>) {
-    OFFERED.get_or_init(|| prepare);
+pub fn offer(offer: Box<dyn Offer>) {
+    OFFERED.get_or_init(|| offer);
+}
+
+pub(crate) fn offered() -> Option<&'static dyn Offer> {
+    OFFERED.get().map(Box::as_ref)
 }
 
 /// The options `--gateway…`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GatewayOptions {
-    pub address: SocketAddr,
+    /// `HOST:PORT`, whose name is not resolved yet.
+    pub address: String,
+    /// Whether the gateway may serve plain HTTP beyond the loopback interface.
+    pub is_plain: bool,
+    pub idle_timeout: Duration,
     /// The files of the certificate chain and of its private key.
     pub tls: Option<(PathBuf, PathBuf)>,
 }
 
-pub(crate) fn arguments() -> [Arg; 4] {
+pub(crate) fn arguments() -> [Arg; 5] {
     let address = "Serve the methods that cmsl.toml exposes at http://127.0.0.1:PORT.\n\
                    HOST:PORT needs --gateway-cert or --gateway-plain";
     let cert = "Serve HTTPS with this PEM certificate chain. It is read again when\nit changes";
     let plain = "Serve HTTP beyond the loopback interface, behind a proxy that\nterminates TLS";
+    let idle = "Close a connection that has no request for this time (default 75).\n\
+                It should exceed the idle timeout of a proxy";
     [
         option("gateway", "PORT", address),
         option("gateway-cert", "FILE", cert).requires_all(["gateway", "gateway-key"]),
@@ -53,6 +90,7 @@ pub(crate) fn arguments() -> [Arg; 4] {
         switch("gateway-plain", plain)
             .requires("gateway")
             .conflicts_with("gateway-cert"),
+        option("gateway-idle", "SECONDS", idle).requires("gateway"),
     ]
 }
 
@@ -67,29 +105,65 @@ impl GatewayOptions {
                     .to_owned(),
             );
         }
-        let own = at
-            .parse()
-            .map(|port: u16| (Ipv4Addr::LOCALHOST, port).into());
-        let address = own.or_else(|_| cmsl_client::contact::address(at));
-        let address: SocketAddr = address.map_err(|why| format!("--gateway {at}: {why}"))?;
+        let seconds = value(matches, "gateway-idle").map(|text| {
+            let seconds = text.parse().ok().filter(|it| IDLE_SECONDS.contains(it));
+            let most = IDLE_SECONDS.end();
+            seconds.ok_or_else(|| {
+                format!("--gateway-idle {text}: expected a number of seconds from 1 to {most}")
+            })
+        });
         let file = |name| value(matches, name).map(PathBuf::from);
-        let tls = file("gateway-cert").zip(file("gateway-key"));
-        if tls.is_none() && !address.ip().is_loopback() && !is_set(matches, "gateway-plain") {
+        let options = Self {
+            address: at
+                .parse()
+                .map_or_else(|_| at.to_owned(), |port: u16| format!("127.0.0.1:{port}")),
+            is_plain: is_set(matches, "gateway-plain"),
+            idle_timeout: seconds
+                .transpose()?
+                .map_or(IDLE_TIMEOUT, Duration::from_secs),
+            tls: file("gateway-cert").zip(file("gateway-key")),
+        };
+        // A name may fail to resolve only for a while.
+        if options.address.parse::<SocketAddr>().is_ok() || !is_address(&options.address) {
+            options.resolve()?;
+        }
+        Ok(Some(options))
+    }
+
+    /// Returns the address to listen on.
+    ///
+    /// # Errors
+    /// If the name does not resolve, or if tokens would cross the network unencrypted.
+    pub fn resolve(&self) -> Result<SocketAddr, String> {
+        let at = &self.address;
+        let address =
+            cmsl_client::contact::address(at).map_err(|why| format!("--gateway {at}: {why}"))?;
+        if self.tls.is_none() && !address.ip().is_loopback() && !self.is_plain {
             return Err(format!(
                 "--gateway {at}: tokens would cross the network unencrypted; add --gateway-cert and \
                  --gateway-key, or --gateway-plain if a proxy terminates TLS"
             ));
         }
-        Ok(Some(Self { address, tls }))
+        Ok(address)
     }
 
-    pub(crate) fn prepare(&self) -> Result<Prepared, String> {
-        OFFERED.get().ok_or("this program has no gateway")?(self)
+    pub(crate) fn prepare(&self, start: Start) -> Result<Prepared, String> {
+        offered()
+            .ok_or("this program has no gateway")?
+            .prepare(self, start)
     }
 }
 
 /// Returns metrics in the text format of Prometheus.
-pub(crate) type Metrics = Box<dyn Fn() -> String + Send + Sync>;
+type Metrics = Box<dyn Fn() -> String + Send + Sync>;
+
+/// The parts of a host's status and metrics that come from outside its kernel.
+#[derive(Default)]
+pub(crate) struct Report {
+    pub metrics: OnceLock<Metrics>,
+    /// `None` until the gateway, if there is one, has tried to listen.
+    pub process: Mutex<Option<ProcessStatus>>,
+}
 
 type Log = Box<dyn Fn(Level, &str) + Send + Sync>;
 
@@ -129,7 +203,7 @@ pub struct LocalHost {
     /// Stands in for the kernel's list until the kernel runs.
     first_known: Vec<Known>,
     pub(crate) kernel: Arc<OnceLock<Attachment>>,
-    pub(crate) metrics: Arc<OnceLock<Metrics>>,
+    pub(crate) report: Arc<Report>,
 }
 
 impl LocalHost {
@@ -141,7 +215,7 @@ impl LocalHost {
             key: options.key.clone(),
             first_known,
             kernel: Arc::default(),
-            metrics: Arc::default(),
+            report: Arc::default(),
         }
     }
 
@@ -176,10 +250,16 @@ impl LocalHost {
             .is_some_and(|it| it.directory.lock().has_other_program)
     }
 
+    /// Returns the cluster version, as far as this host knows.
+    #[must_use]
+    pub fn cluster_version(&self) -> u16 {
+        self.catalogue(|it| it.version.active)
+    }
+
     /// Whether the cluster still has version 3, as far as this host knows.
     #[must_use]
     pub fn is_version_3(&self) -> bool {
-        self.catalogue(|it| it.version.active < WAITING_VERSION)
+        self.cluster_version() < WAITING_VERSION
     }
 
     /// Returns the gateway's record of its methods, or `None` until the kernel runs.
@@ -208,7 +288,19 @@ impl LocalHost {
 
     /// Adds to the host's `/metrics`.
     pub fn offer_metrics(&self, metrics: impl Fn() -> String + Send + Sync + 'static) {
-        self.metrics.get_or_init(|| Box::new(metrics));
+        self.report.metrics.get_or_init(|| Box::new(metrics));
+    }
+
+    /// Completes the start of the host, and records why its gateway does not listen, if that is so. Returns
+    /// whether the reason has changed.
+    pub fn report_gateway(&self, failure: Option<String>) -> bool {
+        let mut process = self.report.process.lock();
+        let process = process.get_or_insert_with(|| {
+            let mut process = ProcessStatus::default();
+            process.incarnation = cmsl_base::wall::random_bits();
+            process
+        });
+        std::mem::replace(&mut process.gateway_failure, failure) != process.gateway_failure
     }
 
     /// Tells the parent process where the gateway listens.

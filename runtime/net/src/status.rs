@@ -37,10 +37,10 @@ use cmsl_base::replication::Quorum;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+pub use ask::{NoAnswer, ask, ask_with};
 #[cfg(feature = "host")]
 #[doc(hidden)]
-pub use ask::ask_rounds;
-pub use ask::{NoAnswer, ask, ask_with};
+pub use ask::{ask_one, ask_rounds};
 pub use cmsl_base::wire::hex;
 pub use health::{BLOCKED_AFTER, Health};
 pub use keyed::Partition;
@@ -312,6 +312,18 @@ pub struct HostStatus {
     pub stores: Vec<StoreReport>,
     /// The replicas that know of failures, ordered by server id. `None` if the host runs release 0.3.0.
     pub health: Option<Vec<(ServerId, Health)>>,
+    /// `None` while the host starts, and if it runs release 0.3.0.
+    pub process: Option<ProcessStatus>,
+}
+
+/// The facts about the process that runs a host.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ProcessStatus {
+    /// A random number that differs at each start.
+    pub incarnation: u64,
+    /// The reason why the gateway does not listen, although the host has `--gateway`.
+    pub gateway_failure: Option<String>,
 }
 
 /// A host's progress in an upgrade to a later release.
@@ -378,6 +390,8 @@ pub struct HostView {
     pub initial_hosts: Vec<String>,
     /// `None` unless the host was started with `--main`.
     pub main: Option<MainStatus>,
+    /// `None` while the host starts, and if it runs release 0.3.0.
+    pub process: Option<ProcessStatus>,
     /// The host's cluster versions.
     pub versions: Versions,
     /// The host's progress with its fragments of each blob store.

@@ -170,7 +170,7 @@ impl BlobStore {
             (RESET_CLOCK | ROLL_BACK, _) => return completed(Vec::new(), Vec::new()),
             (COMMAND, Some(map)) => Command::from_bytes(body)
                 .ok()
-                .map(|it| map.decide(&it, now, environment.seed)),
+                .map(|it| map.decide(&it, now, environment.seed, environment.format_version)),
             (QUERY, Some(map)) => Query::from_bytes(body)
                 .ok()
                 .map(|it| (Vec::new(), map.answer(&it, now))),

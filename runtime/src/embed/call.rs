@@ -174,9 +174,18 @@ pub(super) async fn run(
             First::Final(reply) => return reply,
             First::Queued(rest) => *rest,
         };
-        let reply = Box::pin(queued.outcome(wait_until)).await;
+        let mut is_interrupted = false;
+        let interruption = async {
+            match &mut request.interruption {
+                Some(interruption) => interruption.await,
+                None => std::future::pending().await,
+            }
+            is_interrupted = true;
+        };
+        let reply = Box::pin(queued.outcome(wait_until, interruption)).await;
+        let has_ended = is_interrupted || cluster.backend().now() >= wait_until;
         // Calls with the same request id share their place, so another one may have withdrawn this one.
-        if standing(&reply) != Some(Standing::Withdrawn) || cluster.backend().now() >= wait_until {
+        if standing(&reply) != Some(Standing::Withdrawn) || has_ended {
             return observed.end(reply);
         }
     }

@@ -8,6 +8,9 @@ use cmsl_object::value::Text;
 use std::future::poll_fn;
 use std::time::Duration;
 
+/// A future whose completion withdraws a waiting call.
+pub type Interruption = std::pin::Pin<Box<dyn Future<Output = ()> + Send + Sync>>;
+
 /// A call, ready to be sent.
 pub(super) struct Request {
     pub server: ServerId,
@@ -23,6 +26,8 @@ pub(super) struct Request {
     /// Time after which the call is withdrawn from the queue. If it is set, `timeout` applies only to
     /// the reply that queues the call.
     pub wait: Option<Duration>,
+    /// Ends the wait early when it completes.
+    pub interruption: Option<Interruption>,
     /// Dropped at the first reply.
     pub permit: Option<Box<dyn Send + Sync>>,
 }
@@ -39,6 +44,7 @@ impl Request {
             id: None,
             timeout: None,
             wait: None,
+            interruption: None,
             permit: None,
         }
     }

@@ -5,6 +5,7 @@ pub use super::atomic::FunctionCall;
 use super::cluster::Cluster;
 use super::node::own_route;
 pub use super::observe::MethodName;
+pub use super::request::Interruption;
 use super::request::Request;
 pub use super::shares::KeyShares;
 use cmsl_base::identity::ServerId;
@@ -34,6 +35,8 @@ pub struct EncodedCall {
     pub timeout: Duration,
     /// Time after which a queued call is withdrawn.
     pub wait: Duration,
+    /// A queued call is also withdrawn when this completes.
+    pub interruption: Option<Interruption>,
     /// Dropped at the first reply, even if the caller has stopped waiting.
     pub permit: Box<dyn Send + Sync>,
 }
@@ -62,6 +65,7 @@ impl Upstream {
             id: call.request_id,
             timeout: Some(call.timeout),
             wait: Some(call.wait),
+            interruption: call.interruption,
             permit: Some(call.permit),
             ..Request::new(call.server, call.method, call.arguments)
         };

@@ -7,6 +7,7 @@ use cmsl_base::mutex::Mutex;
 use cmsl_client::{CallError, Client, Place, Reply, Ticket, UnknownCall};
 use std::collections::BTreeMap;
 use std::future::poll_fn;
+use std::pin::{Pin, pin};
 use std::task::Poll;
 use std::time::Duration;
 use tokio::runtime::Handle;
@@ -48,12 +49,21 @@ impl Queued {
         }
     }
 
-    /// Waits for the outcome. The call is withdrawn at `deadline`.
-    pub(super) async fn outcome(mut self, deadline: Time) -> Outcome {
+    /// Waits for the outcome. The call is withdrawn at `deadline`, or when `interruption` completes.
+    pub(super) async fn outcome(
+        mut self,
+        deadline: Time,
+        interruption: impl Future<Output = ()>,
+    ) -> Outcome {
         let (sender, mut receiver) = oneshot::channel();
         self.order(Order::Await(self.place, sender));
         let backend = self.cluster.backend();
-        let mut answer = backend.wait(deadline, &mut receiver).await;
+        let mut interruption = pin!(interruption);
+        let event = poll_fn(|task| match Pin::new(&mut receiver).poll(task) {
+            Poll::Ready(answer) => Poll::Ready(Some(answer)),
+            Poll::Pending => interruption.as_mut().poll(task).map(|()| None),
+        });
+        let mut answer = backend.wait(deadline, event).await.flatten();
         self.is_waiting = false;
         if answer.is_none() {
             self.order(Order::Withdraw(self.place));

@@ -10,11 +10,13 @@ use cmsl_client::{Connector, Reached};
 use cmsl_kernel::commands::compact::compact;
 use cmsl_kernel::commands::rollback::rollback;
 use cmsl_kernel::commands::{self, ClientKey, Command, CommandError, probe};
+use cmsl_kernel::driver::with_priority;
 use cmsl_kernel::host::build_of;
 use cmsl_kernel::job::offer_methods;
 use cmsl_kernel::options::KernelOptions;
 use cmsl_kernel::options::arguments::NotRun;
 use cmsl_kernel::{backup, driver};
+use cmsl_object::log::Level;
 use cmsl_object::{Program, Start};
 use std::io::Write;
 
@@ -189,16 +191,25 @@ fn kernel(program: &'static Program, arguments: &[String]) -> i32 {
             let status = commands::status(&data, shown);
             finish("kernel status", status.map(|text| help::print(&text)))
         }
+        Command::Check(check, data) => finish("kernel status", check.run(&data).map(|()| 0)),
+        Command::Prestop(data) => {
+            commands::prestop(&data);
+            0
+        }
         Command::Backup {
             file,
             cluster,
             options,
         } => {
-            let summary = backup::backup(program, &file, &cluster, &options);
+            let summary = backup::reported(&cluster, &options, || {
+                backup::backup(program, &file, &cluster, &options)
+            });
             finish("kernel backup", summary.map(line))
         }
         Command::BackupInto(folder, keep, cluster, options) => {
-            let summary = backup::backup_into(program, &folder, keep, &cluster, &options);
+            let summary = backup::reported(&cluster, &options, || {
+                backup::backup_into(program, &folder, keep, &cluster, &options)
+            });
             finish("kernel backup", summary.map(line))
         }
         Command::Rescue(options) => {
@@ -293,11 +304,11 @@ fn kernel(program: &'static Program, arguments: &[String]) -> i32 {
 fn host(program: &'static Program, options: &KernelOptions) -> i32 {
     match driver::run(program, options) {
         Ok(()) => 0,
-        Err(error) => fail(
-            &format!("kernel {}", options.name),
-            &error.to_string(),
-            RUNTIME_FAILURE,
-        ),
+        Err(error) => {
+            let line = format!("kernel {}: {error}", options.name);
+            let _ = writeln!(std::io::stderr(), "{}", with_priority(Level::Error, &line));
+            RUNTIME_FAILURE
+        }
     }
 }
 

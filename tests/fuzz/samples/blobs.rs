@@ -1,8 +1,8 @@
 //! Sample calls, replies and state of a blob store, and messages of its keepers.
 
 use cmsl_runtime::blob::{
-    Answer, Change, Command, Commit, Entry, Fragment, Id, Layout, Map, Name, Query, Request,
-    SizeChange, Start, StripeKey,
+    Answer, Change, Command, Commit, Condition, Entry, Fragment, Id, Layout, Map, Name, Query,
+    Request, SizeChange, Start, StripeKey, Tags,
 };
 use cmsl_runtime::clock::Time;
 use cmsl_runtime::identity::{HostId, ServerId};
@@ -56,7 +56,7 @@ pub(in super::super) fn map() -> Map {
         Command::Draft(EPOCH),
         commit(1, Id::default(), SizeChange::AtLeast(2 << 20)),
     ] {
-        let (updates, _) = map.decide(&command, Time::ZERO, EPOCH);
+        let (updates, _) = map.decide(&command, Time::ZERO, EPOCH, 3);
         updates.into_iter().for_each(|update| map.apply(update));
     }
     map
@@ -137,5 +137,30 @@ pub(super) fn blobs() -> Vec<Vec<u8>> {
         }
         .to_bytes()
     }));
+    // The messages and the map of cluster version 4.
+    let condition = Condition {
+        among: Some(Tags::Listed(vec![7])),
+        not_among: Some(Tags::Any),
+    };
+    let mut tagged = map();
+    let write = Command::Commit(Commit {
+        blob: 1,
+        id: NAME.id,
+        changes: Vec::new(),
+        size: SizeChange::AtLeast(1),
+    });
+    let (updates, _) = tagged.decide(&write, Time::ZERO, EPOCH, 4);
+    updates.into_iter().for_each(|update| tagged.apply(update));
+    all.extend([
+        Command::Conditional {
+            name: "a".to_owned(),
+            condition,
+            draft: Some(2),
+        }
+        .to_bytes(),
+        Query::Tag(1).to_bytes(),
+        tagged.answer(&Query::Tag(1), Time::ZERO).to_bytes(),
+        tagged.to_bytes(),
+    ]);
     all
 }

@@ -28,6 +28,7 @@ pub(super) fn status() -> HostStatus {
         byzantine: None,
         memory: None,
         health: None,
+        process: None,
         cluster: 7,
         initial_hosts: vec!["a".to_owned()],
         main: Some(cmsl_runtime::status::MainStatus {

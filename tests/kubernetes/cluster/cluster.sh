@@ -132,6 +132,8 @@ state=$(realpath -m "${2:-.}")
 case ${1:-}:$# in
     up:2 | down:2) "$1" ;;
     image:4) image "$3" "$4" ;;
+    # Only the cluster's processes are visible in its PID namespace.
+    freeze:3) enter --pid="/proc/$(<"$state/pid")/ns/pid_for_children" --mount pkill -STOP -f -- "--name=$3 " ;;
     kubectl:[2-9] | kubectl:??*) admin "${@:3}" ;;
-    *) fail "usage: up STATE | kubectl STATE ARGS... | image STATE NAME:TAG FILE | down STATE" ;;
+    *) fail "usage: up STATE | kubectl STATE ARGS... | image STATE NAME:TAG FILE | freeze STATE POD | down STATE" ;;
 esac

@@ -44,7 +44,8 @@ spec:
       annotations: {prometheus.io/scrape: "true", prometheus.io/port: "<metrics>"}
     spec:
       <pod>
-      terminationGracePeriodSeconds: 30
+      # A pod stops within seconds, unless a server needs it for its quorum.
+      terminationGracePeriodSeconds: 3600
       topologySpreadConstraints:
         - topologyKey: kubernetes.io/hostname
           maxSkew: 1
@@ -58,7 +59,7 @@ spec:
             matchLabels: {app: <name>}
       containers:
         - name: host
-          <container>
+          <host-container>
           args:
             - kernel
             - --name=$(POD)
@@ -71,6 +72,7 @@ spec:
             - --replace-after=300
             - --metrics=[::]:<metrics>
             - --gateway=[::]:<gateway> # if gateway
+            - --gateway-idle=<idle> # if idle
             - --gateway-plain # if http
             - --gateway-cert=/tls/tls.crt # if https
             - --gateway-key=/tls/tls.key # if https
@@ -82,16 +84,25 @@ spec:
             tcpSocket: {port: hosts}
             periodSeconds: 2
             failureThreshold: 300
+          # The operating system still accepts connections for a frozen process, so the host must answer.
           livenessProbe:
-            tcpSocket: {port: hosts}
+            exec:
+              command: [/<program>, kernel, status, --alive, --data, /data/host]
             periodSeconds: 10
+            timeoutSeconds: 10
             failureThreshold: 6
-          # A rolling update continues only when this host's replicas have caught up.
+            terminationGracePeriodSeconds: 20
+          # A rolling update continues only when this host's replicas have caught up. From then on, failures
+          # of other hosts do not take the pod out of a Service.
           readinessProbe:
             exec:
-              command: [/<program>, kernel, status, --ready, --data, /data/host]
+              command: [/<program>, kernel, status, --serving, --data, /data/host]
             periodSeconds: 5
             timeoutSeconds: 10
+          lifecycle:
+            preStop:
+              exec:
+                command: [/<program>, kernel, prestop, --data, /data/host]
           volumeMounts:
             <mounts>
             - {name: data, mountPath: /data}

@@ -2,7 +2,7 @@
 
 use std::fmt::{self, Write as _};
 
-use crate::ir::{Expr, ExprKind, Literal, Program, Type, UnaryOp};
+use crate::ir::{Expr, ExprKind, FieldId, Literal, Program, Type, UnaryOp};
 
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Json {
@@ -181,6 +181,20 @@ pub(super) fn constant(program: &Program, value: &Expr) -> Option<Json> {
         }
         _ => return None,
     })
+}
+
+/// Returns the JSON form of an attribute's initial value, if that is a constant.
+pub(super) fn initial(program: &Program, id: FieldId) -> Option<Json> {
+    let field = program.field(id);
+    constant(program, field.folded_init.as_ref()?).filter(|value| match (value, field.length) {
+        (Json::Array(items), Some(length)) => items.len() as u64 == length,
+        (_, length) => length.is_none(),
+    })
+}
+
+/// Whether an object in an argument must have this attribute.
+pub(super) fn is_required(program: &Program, id: FieldId) -> bool {
+    program.field(id).init.is_some() && initial(program, id).is_none()
 }
 
 fn decimal(digits: i128, scale: usize) -> String {

@@ -9,13 +9,13 @@ use crate::ir::{
     CallTarget, ClassId, FunctionId, Gateway, PredefinedClass, Program, Protocol, Type,
 };
 
-const ABOUT: &str = "After status 429, 5xx or no response, repeat the request with the same `Idempotency-Key`, at any \
+const ABOUT: &str = "After status 408, 429, 5xx or no response, repeat the request with the same `Idempotency-Key`, at any \
                      host. The method then runs only once. Every other status is final.";
 const REGISTER: &str = "A server with `protocol register` takes no `Idempotency-Key`, so a repeated request may run twice.";
 const BLOB_WRITE: &str = "It takes no `Idempotency-Key`, so a repeated request may run twice.";
 
 /// The responses other than 200 and 422, with their names and descriptions.
-const PROBLEMS: [(u16, &str, &str); 12] = [
+const PROBLEMS: [(u16, &str, &str); 13] = [
     (
         400,
         "bad_request",
@@ -25,6 +25,11 @@ const PROBLEMS: [(u16, &str, &str); 12] = [
     (403, "forbidden", "The token does not permit the request."),
     (404, "not_found", "There is no such server or blob."),
     (408, "request_timeout", "The body did not arrive in time."),
+    (
+        412,
+        "condition_failed",
+        "The blob does not satisfy `If-Match` or `If-None-Match`.",
+    ),
     (413, "too_large", "The request is too large."),
     (
         415,
@@ -125,6 +130,8 @@ pub fn openapi(program: &Program, name: &str) -> Option<String> {
     let document = object! {
         "openapi" => "3.1.0",
         "info" => object!("title" => name, "version" => "1", "description" => ABOUT),
+        // The paths are relative to the document, which may be served under a prefix.
+        "servers" => Json::array([object!("url" => ".")]),
         "security" => Json::array([object!("token" => Json::Array(Vec::new()))]),
         "tags" => Json::Array(tags),
         "paths" => Json::Object(paths),
@@ -284,7 +291,7 @@ impl Document<'_> {
         )
         .with("security", exposed.is_anonymous.then(optional_token))
         .with("parameters", Some(Json::Array(parameters)))
-        .with("responses", Some(responses(own, &[416])))
+        .with("responses", Some(responses(own, &[412, 416])))
     }
 
     /// Returns the responses with the statuses 200 and 422.
@@ -331,7 +338,7 @@ impl Document<'_> {
             "tags" => Json::array(["functions"]),
             "parameters" => Json::array([idempotency_key(true)]),
             "requestBody" => object!("required" => Json::word(true), "content" => content),
-            "responses" => responses(own, &[416]),
+            "responses" => responses(own, &[412, 416]),
         }
         .with(
             "description",
@@ -383,17 +390,42 @@ impl Document<'_> {
                 "responses" => responses(own, without),
             }
         };
-        let done = |about: &str| vec![(204, object!("description" => about))];
+        let header = |name, about| parameter(name, "header", about, typed("string"));
+        let tagged = |response: Json| {
+            let tag = object!("description" => "Changes with every write to the blob.", "schema" => typed("string"));
+            response.with("headers", Some(object!("ETag" => tag)))
+        };
         let found = vec![
-            (200, response("The blob.", media, bytes())),
-            (206, response("The range.", media, bytes())),
+            (200, tagged(response("The blob.", media, bytes()))),
+            (206, tagged(response("The range.", media, bytes()))),
+            (
+                304,
+                tagged(object!("description" => "The blob has a tag in `If-None-Match`.")),
+            ),
         ];
-        let range = parameter(
-            "Range",
-            "header",
-            "One range, such as `bytes=0-1023`.",
-            typed("string"),
-        );
+        let stored = vec![(204, tagged(object!("description" => "The blob is stored.")))];
+        let removed = vec![(204, object!("description" => "The blob is removed."))];
+        let conditional = |others: Vec<Json>| {
+            let conditions = [
+                header(
+                    "If-Match",
+                    "The blob must have one of these tags, or any for `*`.",
+                ),
+                header(
+                    "If-None-Match",
+                    "The blob must not have one of these tags, or not exist for `*`.",
+                ),
+            ];
+            Some(Json::array(others.into_iter().chain(conditions)))
+        };
+        let ranges = vec![
+            header("Range", "One range, such as `bytes=0-1023`."),
+            header("If-Range", "The whole blob is sent unless it has this tag."),
+        ];
+        let digest = vec![header(
+            "Content-Digest",
+            "A checksum of the body, such as `sha-256=:BASE64:`.",
+        )];
         let put = format!(
             "Stores a blob of up to {} MiB. It replaces any blob of that name atomically. {BLOB_WRITE}",
             gateway.settings.blob_mib
@@ -406,9 +438,12 @@ impl Document<'_> {
         object! {
             "parameters" => Json::array([name_in_path("store", &stores), name_in_path("name", "The name of the blob.")]),
             "get" => operation("blobs_get", "Reads a blob.".to_owned(), found, &[408, 413, 415, 500])
-                .with("parameters", Some(Json::array([range]))),
-            "put" => operation("blobs_put", put, done("The blob is stored."), &[416, 500]).with("requestBody", Some(content)),
-            "delete" => operation("blobs_delete", format!("Removes a blob. {BLOB_WRITE}"), done("The blob is removed."), &[408, 413, 415, 416, 500]),
+                .with("parameters", conditional(ranges)),
+            "put" => operation("blobs_put", put, stored, &[416, 500])
+                .with("parameters", conditional(digest))
+                .with("requestBody", Some(content)),
+            "delete" => operation("blobs_delete", format!("Removes a blob. {BLOB_WRITE}"), removed, &[408, 413, 415, 416, 500])
+                .with("parameters", conditional(Vec::new())),
         }
     }
 }

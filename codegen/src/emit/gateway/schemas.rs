@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::json::{Json, is_scalar, object};
+use super::json::{self, Json, is_scalar, object};
 use super::{is_cyclic, is_tagged};
 use crate::ir::{ClassId, ClassKind, EnumId, FieldId, Program, Type};
 
@@ -156,7 +156,12 @@ impl<'a> Schemas<'a> {
                 or_number(pattern("^[0-9]{1,20}$", "0"), (0, i128::MAX))
             }
             Type::Decimal => or_number(
-                pattern("^-?[0-9]+(\\.[0-9]+)?$", "0.00"),
+                match place {
+                    Use::Argument => {
+                        pattern("^-?[0-9]+(\\.[0-9]+)?([eE][-+]?[0-9]{1,2})?$", "0.00")
+                    }
+                    Use::Result => pattern("^-?[0-9]+(\\.[0-9]+)?$", "0.00"),
+                },
                 (i128::MIN, i128::MAX),
             ),
             _ if let Some(range) = ty.integer_range() => integer(range),
@@ -313,10 +318,13 @@ impl<'a> Schemas<'a> {
             .of(field.ty, place)
             .with("minItems", length.clone())
             .with("maxItems", length);
+        let mut about = field.documentation.clone();
+        let initial = json::initial(self.program, id).filter(|_| place == Use::Argument);
+        about.extend(initial.map(|it| format!("By default `{it}`.")));
         (
             &field.name,
-            described(schema, &field.documentation),
-            place == Use::Result || field.init.is_some(),
+            described(schema, &about),
+            place == Use::Result || json::is_required(self.program, id),
         )
     }
 }

@@ -30,6 +30,9 @@ pub const RESULTS_VERSION: u16 = 4;
 /// The version from which a server can be loaded from a dump.
 pub const LOAD_VERSION: u16 = 4;
 
+/// The version from which a blob store records a tag for each write, and checks conditions on tags.
+pub const BLOB_TAG_VERSION: u16 = 4;
+
 /// The earliest version that this release works with. Older data folders are converted to it.
 pub const VERSION_MIN: u16 = 3;
 /// The latest version that this release supports.

@@ -2,7 +2,7 @@
 //! describes a program's classes and public methods, so that the `cmsl` command can check whether
 //! one version of the program is compatible with another.
 
-use super::{Declared, Type};
+use super::{Declared, HttpItem, Type};
 use crate::json::{Json, Layout};
 use serde_json::Value;
 use std::fs::File;
@@ -25,6 +25,8 @@ pub struct Schema {
     pub enums: Vec<Enumeration>,
     /// The atomic functions.
     pub functions: Vec<Method>,
+    /// The interface of the gateway. Empty in a schema of release 0.3.0 or earlier.
+    pub http: Vec<HttpItem>,
     /// False for a schema of release 0.2.0, which has only the names, attributes and method types
     /// of classes. In such a schema the other lists are empty, even if the program had bases,
     /// invariants or enumerations.
@@ -159,6 +161,7 @@ impl Schema {
             classes: classes.ok_or_else(none)?,
             enums: items(&value, "enums", enumeration).ok_or_else(none)?,
             functions: items(&value, "functions", Method::read).ok_or_else(none)?,
+            http: items(&value, "http", HttpItem::read).ok_or_else(none)?,
             is_complete: is_true(&value, "complete"),
             has_typed_results: is_true(&value, "typed_results"),
         })
@@ -184,6 +187,9 @@ impl Schema {
                 "functions",
                 Json::array(self.functions.iter().map(Method::to_json)),
             ));
+        }
+        if !self.http.is_empty() {
+            schema.push(("http", Json::array(self.http.iter().map(HttpItem::to_json))));
         }
         Json::Object(schema).render(Layout::Indented) + "\n"
     }
@@ -240,7 +246,11 @@ fn depth(value: &Value) -> usize {
 }
 
 /// Reads the array under an optional key. Returns `None` if an item is invalid.
-fn items<T>(value: &Value, key: &str, read: impl Fn(&Value) -> Option<T>) -> Option<Vec<T>> {
+pub(super) fn items<T>(
+    value: &Value,
+    key: &str,
+    read: impl Fn(&Value) -> Option<T>,
+) -> Option<Vec<T>> {
     match value.get(key) {
         Some(items) => items.as_array()?.iter().map(read).collect(),
         None => Some(Vec::new()),
@@ -251,12 +261,12 @@ fn words(value: &Value, key: &str) -> Option<Vec<String>> {
     items(value, key, as_word)
 }
 
-fn is_true(value: &Value, key: &str) -> bool {
+pub(super) fn is_true(value: &Value, key: &str) -> bool {
     value.get(key) == Some(&Value::Bool(true))
 }
 
 /// Reads a name: a non-empty string without control characters, so that it fits on one line.
-fn word(value: &Value, key: &str) -> Option<String> {
+pub(super) fn word(value: &Value, key: &str) -> Option<String> {
     as_word(value.get(key)?)
 }
 
@@ -266,7 +276,7 @@ fn as_word(value: &Value) -> Option<String> {
     is_word.then(|| text.to_owned())
 }
 
-fn ty(value: &Value, key: &str) -> Option<String> {
+pub(super) fn ty(value: &Value, key: &str) -> Option<String> {
     word(value, key).filter(|ty| Type::parse(ty).is_some())
 }
 
@@ -441,6 +451,7 @@ mod tests {
                 values: vec![own("low")],
             }],
             functions: Vec::new(),
+            http: Vec::new(),
             is_complete: true,
             has_typed_results: true,
         }

@@ -1,6 +1,6 @@
 //! The calls that clients make to the map of a store, and their replies.
 
-use super::{Census, Entry, Id, Layout, Name, Stripe, StripeKey};
+use super::{Census, Condition, Entry, Id, Layout, Name, Stripe, StripeKey, Tag};
 use crate::call::{method, read_only};
 use cmsl_base::identity::HostId;
 use cmsl_base::wire::{Wire, WireError};
@@ -56,6 +56,13 @@ pub enum Command {
     Damaged(HostId, Vec<Name>),
     /// Forbids new fragments on a host that is leaving the cluster.
     Drain(HostId),
+    /// Publishes a draft, or removes the blob if there is no draft. It fails with `Conflict` unless the condition
+    /// holds for the blob that has the name.
+    Conditional {
+        name: String,
+        condition: Condition,
+        draft: Option<u64>,
+    },
 }
 
 /// The atomic step that makes new fragments part of a blob.
@@ -116,6 +123,8 @@ pub enum Query {
     Census,
     /// Returns the names and sizes of those of the blobs that have a name.
     Names(Vec<u64>),
+    /// Returns the size and the tag of a blob.
+    Tag(u64),
 }
 
 /// The offset at which a range of a blob begins.
@@ -143,6 +152,10 @@ pub enum Reply {
     Page(Page),
     /// The census, and whether an `Expire` is due.
     Census(Box<Census>, bool),
+    Tagged {
+        size: u64,
+        tag: Tag,
+    },
 }
 
 /// The reason why an operation had no effect. Each variant corresponds to an exception and holds its message.
@@ -272,6 +285,7 @@ wire_enum!(Command, 1, "blob command" {
     10 => Expire,
     11 => Damaged(host, names),
     12 => Drain(host),
+    13 => Conditional { name, condition, draft },
 });
 
 wire_enum!(SizeChange, 1, "size change" {
@@ -288,6 +302,7 @@ wire_enum!(Query, 1, "blob query" {
     4 => Removed(blobs),
     5 => Census,
     6 => Names(blobs),
+    7 => Tag(blob),
 });
 
 wire_enum!(Start, 1, "start of a range" {
@@ -305,6 +320,7 @@ wire_enum!(Reply, 1, "reply of a blob store" {
     6 => View(view),
     7 => Page(page),
     8 => Census(census, is_expiry_due),
+    9 => Tagged { size, tag },
 });
 
 wire_enum!(Failure, 1, "blob failure" {

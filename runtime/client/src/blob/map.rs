@@ -11,7 +11,7 @@ mod tests;
 pub use decide::check_name;
 
 use super::census::Patterns;
-use super::{Census, Entry, Fragment, Layout, Stripe, StripeKey};
+use super::{Census, Entry, Fragment, Layout, Stripe, StripeKey, Tag};
 use cmsl_base::identity::HostId;
 use cmsl_base::wire::{Reader, Wire, WireError, Writer};
 use cmsl_base::{wire_enum, wire_struct};
@@ -51,6 +51,8 @@ pub struct Counters {
 pub struct Blob {
     owner: Owner,
     size: u64,
+    /// `None` if the blob has not been written under a cluster version with tags.
+    tag: Option<Tag>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -253,11 +255,34 @@ wire_enum!(Update, 1, "update of a blob store" {
     4 => Drain(host),
 });
 
-wire_enum!(Owner, 1, "owner of a blob" {
-    0 => Name(name),
-    1 => Epoch(epoch),
-});
+/// The first byte gives the kind of the owner, and tells whether a tag follows.
+impl Wire for Blob {
+    const BYTES_MIN: usize = 2;
+    fn write(&self, to: &mut Writer) {
+        let has_tag = 2 * u8::from(self.tag.is_some());
+        match &self.owner {
+            Owner::Name(name) => {
+                to.u8(has_tag);
+                to.value(name);
+            }
+            Owner::Epoch(epoch) => to.value(&(has_tag + 1, *epoch)),
+        }
+        to.value(&self.size);
+        self.tag.iter().for_each(|tag| to.value(tag));
+    }
+    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
+        let kind = from.u8()?;
+        Ok(Self {
+            owner: match kind {
+                0 | 2 => Owner::Name(from.value()?),
+                1 | 3 => Owner::Epoch(from.value()?),
+                _ => return Err(WireError::BadTag("owner of a blob")),
+            },
+            size: from.value()?,
+            tag: (kind >= 2).then(|| from.value()).transpose()?,
+        })
+    }
+}
 
 wire_struct!(Counters, 4, { last_blob, sweeps, rebuilt, rebuilding_until });
-wire_struct!(Blob, 2, { owner, size });
 wire_struct!(Epoch, 2, { until, is_pin });

@@ -10,7 +10,7 @@ use cmsl_base::{wire_enum, wire_struct};
 
 pub use cmsl_base::identity::{Reads, Replication};
 pub use keys::{Holder, ListedKey};
-pub use tokens::{Token, TokenCall, TokenDigest, TokenRights, Tokens};
+pub use tokens::{Token, TokenCall, TokenDigest, TokenRights, Tokens, matches_part};
 
 /// Reserved method number: reads the catalogue's stamp, without a command. No [`DirectoryCall`] starts
 /// with its first byte.
@@ -193,6 +193,8 @@ pub enum DirectoryCall {
     Readmit(ServerId),
     /// Makes loaded servers permanent, and gives them these names. From cluster version 4.
     Publish(Vec<(ServerId, Option<String>)>),
+    /// Reports a backup that began at this time, in seconds since 1970. From cluster version 4.
+    BackedUp(u64),
 }
 
 impl DirectoryCall {
@@ -323,6 +325,7 @@ wire_enum!(DirectoryCall, 1, "directory call" {
     29 => Fence(servers),
     30 => Readmit(server),
     31 => Publish(servers),
+    32 => BackedUp(time),
 });
 
 wire_enum!(DirectoryReply, 1, "directory reply" {

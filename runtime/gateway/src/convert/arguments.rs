@@ -32,7 +32,7 @@ type Encoded<'j> = Result<(), Refusal<'j>>;
 type Inverse = Option<(usize, u64)>;
 
 struct Encoder<'a, 'n, 'j> {
-    model: &'a Model,
+    model: &'j Model,
     names: &'a mut Names<'n>,
     out: Writer,
     level: Level,
@@ -497,10 +497,11 @@ impl<'j> Encoder<'_, '_, 'j> {
                 match (json.member(name), parent.filter(|it| it.0 == place)) {
                     (given, Some((_, parent))) => self.with_parent(ty, given, parent, inverse)?,
                     (Some(given), None) => self.value(ty, given, inverse)?,
-                    (None, None) if class.about.required.contains(&place) => {
-                        required(json, name)?;
-                    }
-                    (None, None) => zero(ty, &mut self.out),
+                    (None, None) => match class.initial.iter().find(|it| it.0 == place) {
+                        Some((_, Some(initial))) => self.value(ty, initial, inverse)?,
+                        Some((_, None)) => _ = required(json, name)?,
+                        None => zero(ty, &mut self.out),
+                    },
                 }
             }
             self.check_size(json)?;

@@ -5,6 +5,13 @@ use super::{DEPTH_MAX, push_segment};
 use serde_core::de::{self, DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
 use std::borrow::Cow;
 use std::fmt;
+use std::sync::LazyLock;
+
+/// Any crate of the program can enable serde_json's feature `arbitrary_precision`. A number that is not a 64-bit
+/// integer then arrives as an object with this key.
+const NUMBER_KEY: &str = "$serde_json::private::Number";
+static HAS_ARBITRARY_PRECISION: LazyLock<bool> =
+    LazyLock::new(|| "1e999".parse::<serde_json::Number>().is_ok());
 
 #[derive(Debug)]
 pub enum Json<'a> {
@@ -197,6 +204,15 @@ impl<'a> Visitor<'a> for Nested {
     fn visit_map<A: MapAccess<'a>>(self, mut from: A) -> Result<Json<'a>, A::Error> {
         let (inner, mut members) = (self.inner()?, Vec::new());
         while let Some((Json::Text(name), value)) = from.next_entry_seed(inner, inner)? {
+            if let Json::Text(digits) = &value
+                && name == NUMBER_KEY
+                && *HAS_ARBITRARY_PRECISION
+            {
+                let number = digits.parse().ok().filter(|it: &f64| it.is_finite());
+                return number
+                    .map(Json::Float)
+                    .ok_or_else(|| de::Error::custom("number out of range"));
+            }
             members.reserve_exact(usize::from(members.is_empty()));
             members.push((name, value));
         }

@@ -35,6 +35,27 @@ fn is_float(text: &str, is_finite: bool) -> bool {
     is_finite || ["NaN", "Infinity", "-Infinity"].contains(&text)
 }
 
+/// Parses a decimal that may have an exponent, as in the `0E-8` that Python and Java print.
+fn decimal(text: &str) -> Option<Decimal> {
+    let Some((number, exponent)) = text.split_once(['e', 'E']) else {
+        return text.parse().ok();
+    };
+    let exponent: i8 = exponent.parse().ok()?;
+    let number = number.parse::<Decimal>().ok()?.to_string();
+    let (sign, number) = number
+        .strip_prefix('-')
+        .map_or(("", &*number), |it| ("-", it));
+    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+    let scale = fraction.len().cast_signed() - isize::from(exponent);
+    let zeros = "0".repeat(scale.unsigned_abs());
+    let mut digits = format!("{sign}{zeros}{whole}{fraction}");
+    match scale {
+        1.. => digits.insert(digits.len() - zeros.len(), '.'),
+        _ => digits.push_str(&zeros),
+    }
+    digits.parse().ok()
+}
+
 fn show_float(value: f64, digits: String) -> String {
     match value {
         f64::INFINITY => "Infinity".to_owned(),
@@ -132,7 +153,7 @@ impl Scalar {
                     .ok()
                     .filter(|it: &f64| is_float(text, it.is_finite()))?,
             ),
-            Self::Decimal => text.parse::<Decimal>().ok()?.write_to(to),
+            Self::Decimal => decimal(text)?.write_to(to),
             Self::Timer => to.varint(text.parse().ok()?),
             Self::Char => to.u32(text.parse::<char>().ok()?.into()),
             Self::String => to.str(text),
@@ -183,7 +204,7 @@ impl Scalar {
     /// Returns bytes that are equal for equal keys of a map, given the text and the encoding of a key.
     pub(super) fn identity(&self, text: &str, encoded: &[u8]) -> Vec<u8> {
         match self {
-            Self::Decimal if let Ok(value) = text.parse::<Decimal>() => {
+            Self::Decimal if let Some(value) = decimal(text) => {
                 let text = value.to_string();
                 let digits = if text.contains('.') {
                     text.trim_end_matches('0')

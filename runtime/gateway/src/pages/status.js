@@ -10,6 +10,7 @@ import { byId, element, load } from "./page.js";
  * @property {string | null} absence
  * @property {string | null} version
  * @property {string | null} program
+ * @property {string | null} gateway_failure
  * @property {string[]} unheard_by
  * @property {{usual_seconds: number} | null} writes
  * @property {{free_bytes: number, reserve_bytes: number, full: boolean} | null} disk
@@ -19,6 +20,9 @@ import { byId, element, load } from "./page.js";
  * @property {number} behind
  * @property {number} waiting_calls
  * @property {number} timers
+ * @property {number} calls
+ * @property {number} call_seconds
+ * @property {number | null} state_bytes
  * @property {{method: string, seconds: number} | null} running
  * @property {{method: string} | null} interrupted
  * @property {string | null} unreadable
@@ -49,6 +53,9 @@ import { byId, element, load } from "./page.js";
  */
 
 const ROWS_MAX = 200;
+/** Rates and latencies are averages over about this time. */
+const WINDOW_MS = 5000;
+const order = /** @type {HTMLSelectElement} */ (byId("order"));
 const filter = /** @type {HTMLInputElement} */ (byId("filter"));
 
 /** @type {(className: string, text: string) => HTMLElement} */
@@ -80,10 +87,14 @@ function duration(seconds) {
 }
 
 /** @type {(host: Host) => Content[]} */
-function hostState({ alive, absence, unheard_by: unheardBy }) {
+function hostState({ alive, absence, unheard_by: unheardBy, gateway_failure: failure }) {
   if (!alive) return [span("bad", "down")];
   if (absence) return [span("weak", "not participating"), small("faint", absence)];
-  return [span("good", "up"), unheardBy.length > 0 && small("weak", `unreachable from ${unheardBy.join(", ")}`)];
+  return [
+    span("good", "up"),
+    unheardBy.length > 0 && small("weak", `unreachable from ${unheardBy.join(", ")}`),
+    failure && small("bad", `gateway down: ${failure}`),
+  ];
 }
 
 /** @type {(host: Host) => Content[]} */
@@ -145,12 +156,69 @@ function keyWindow(server) {
   return [seconds === null ? "–" : span(seconds < 300 ? "weak" : "", duration(seconds))];
 }
 
+/**
+ * The replicas of each server in the recent reports, the oldest first.
+ * @type {{time: number, replicas: Map<number, Replica[]>}[]}
+ */
+const samples = [];
+
+/** @type {(servers: Server[]) => void} */
+function sample(servers) {
+  const time = performance.now();
+  samples.push({ time, replicas: new Map(servers.map((it) => [it.id, it.replicas])) });
+  while (samples.length > 2 && samples[1].time < time - WINDOW_MS) samples.shift();
+}
+
+/**
+ * Returns the calls per second, and their mean latency in seconds.
+ * @type {(server: Server) => {rate?: number, latency?: number}}
+ */
+function traffic(server) {
+  const [first, last] = [samples[0], samples[samples.length - 1]];
+  if (first === last) return {};
+  let [calls, seconds] = [0, 0];
+  for (const now of server.replicas) {
+    const before = first.replicas.get(server.id)?.find((it) => it.host === now.host);
+    // A replica that restarts counts from 0 again.
+    if (!before || before.calls > now.calls) continue;
+    calls += now.calls - before.calls;
+    seconds += now.call_seconds - before.call_seconds;
+  }
+  return { rate: (1000 * calls) / (last.time - first.time), latency: calls > 0 ? seconds / calls : undefined };
+}
+
+/** @type {(number: number) => string} */
+const rounded = (number) => (number > 0 && number < 10 ? number.toFixed(1) : count(Math.round(number)));
+
+/** @type {(server: Server) => number | undefined} */
+const size = (server) => latest(server)?.state_bytes ?? undefined;
+
+/** @type {(bytes: number) => string} */
+function sizeText(bytes) {
+  const power = Math.min(3, Math.floor(Math.log2(Math.max(1, bytes)) / 10));
+  return `${power === 0 ? bytes : rounded(bytes / 1024 ** power)} ${["B", "KiB", "MiB", "GiB"][power]}`;
+}
+
+/** @type {(number: number | undefined, text: (number: number) => string) => Content[]} */
+const figure = (number, text) => [number === undefined ? "–" : text(number)];
+
+/**
+ * The orders of the servers. The largest value comes first.
+ * @type {Record<string, (server: Server) => number | undefined>}
+ */
+const ORDERS = {
+  health: (it) => ({ bad: 2, weak: 1, good: 0 })[health(it)],
+  rate: (it) => traffic(it).rate,
+  latency: (it) => traffic(it).latency,
+  size,
+};
+
 /** @type {(status: Status) => void} */
 function showServers({ cluster: { servers } }) {
   const wanted = filter.value.toLowerCase();
-  const order = { bad: 0, weak: 1, good: 2 };
   const found = servers.filter((it) => `${it.name ?? ""} ${it.class}`.toLowerCase().includes(wanted));
-  const rows = found.sort((one, other) => order[health(one)] - order[health(other)]).slice(0, ROWS_MAX);
+  const ranked = found.map((server) => ({ server, rank: ORDERS[order.value](server) ?? -1 }));
+  const rows = ranked.sort((one, other) => other.rank - one.rank).slice(0, ROWS_MAX).map((it) => it.server);
   byId("shown").textContent = rows.length < servers.length ? `${rows.length} of ${count(servers.length)}` : "";
   byId("servers").replaceChildren(
     table(rows, [
@@ -159,6 +227,9 @@ function showServers({ cluster: { servers } }) {
       ["Leader", "", (it) => [it.leader ?? "–"]],
       ["Tolerance left", "", (it) => [span(tolerance(it), `${it.effective_tolerance} of ${it.tolerance}`)]],
       ["Replicas", "wrap", replicas],
+      ["Calls/s", "number", (it) => figure(traffic(it).rate, rounded)],
+      ["Latency", "number", (it) => figure(traffic(it).latency, (seconds) => `${rounded(seconds * 1000)} ms`)],
+      ["Size", "number", (it) => figure(size(it), sizeText)],
       ["Lag", "number", lag],
       ["Commands", "number", (it) => [count(it.issued)]],
       ["Waiting calls", "number", (it) => [count(latest(it)?.waiting_calls)]],
@@ -176,6 +247,7 @@ function show(status) {
     number > 0 ? [span(`chip ${className}`, `${number} ${number === 1 ? what.replace("s ", " ") : what}`)] : [];
   const findings = [
     ...finding(hosts.filter((it) => !it.alive).length, "bad", "hosts down"),
+    ...finding(hosts.filter((it) => it.gateway_failure).length, "bad", "gateways down"),
     ...finding(servers.filter((it) => tolerance(it) === "bad").length, "bad", "servers unavailable"),
     ...finding(servers.filter((it) => it.blocked).length, "bad", "servers blocked"),
     ...finding(servers.filter((it) => it.overdue_locks.length > 0).length, "bad", "servers with overdue locks"),
@@ -200,12 +272,14 @@ function show(status) {
       ["Program", "", (it) => [it.program ? `${it.program.slice(0, 8)}, CMSL ${it.version}` : "–"]],
     ]),
   );
+  sample(servers);
   showServers(status);
-  filter.oninput = () => showServers(status);
+  order.onchange = filter.oninput = () => showServers(status);
 }
 
 for (;;) {
   let failure = "";
+  const start = performance.now();
   try {
     show(/** @type {Status} */ (await load("status.json")));
     byId("updated").textContent = `updated at ${new Date().toLocaleTimeString()}`;
@@ -214,5 +288,7 @@ for (;;) {
     byId("summary").replaceChildren(span("chip bad", `out of date: ${failure}`));
   }
   byId("content").classList.toggle("stale", failure !== "");
-  await new Promise((resolve) => setTimeout(resolve, 1000));
+  // The report of a large cluster takes long, and the hosts have other work.
+  const pause = Math.min(10000, Math.max(1000, 3 * (performance.now() - start)));
+  await new Promise((resolve) => setTimeout(resolve, pause));
 }

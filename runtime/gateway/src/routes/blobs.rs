@@ -1,29 +1,31 @@
 //! `/blobs/STORE/NAME`: streams a blob in or out, or removes it.
 
-use super::{Answer, headers, not_allowed};
+mod checksums;
+mod conditions;
+mod download;
+mod upload;
+
+use super::{Answer, not_allowed};
 use crate::access::Caller;
-use crate::body::{self, Limited};
+use crate::body::Limited;
 use crate::capacity::Permit;
 use crate::convert::shown;
 use crate::gateway::Gateway;
-use crate::problem::{self, Problem, data_headers};
-use axum::body::{Body, Bytes};
+use crate::problem::{self, Problem};
+use crate::revocations;
 use axum::extract::Request;
-use axum::http::header::{ACCEPT_RANGES, CONTENT_DISPOSITION, CONTENT_LENGTH, CONTENT_RANGE};
-use axum::http::{HeaderMap, Method, StatusCode};
+use axum::http::header::ETAG;
+use axum::http::{Method, StatusCode};
 use axum::response::{AppendHeaders, IntoResponse as _};
+use checksums::Checksums;
 use cmsl_runtime::blob::{
-    Coder, Command, Edit, Failure, Query, Reply, STREAM_READ_BYTES, check_name,
+    Coder, Command, Failure, Query, Reply, STREAM_READ_BYTES, Tag, check_name,
 };
 use cmsl_runtime::client::{BlobError, BlobId, Client};
 use cmsl_runtime::embed::upstream::Upstream;
-use cmsl_runtime::identity::ServerId;
+use cmsl_runtime::identity::{BLOB_TAG_VERSION, ServerId};
 use cmsl_runtime::object::blob_error_text;
-use futures_util::stream::try_unfold;
-use std::io;
-use std::ops::Range;
 use std::sync::Arc;
-use tokio::time::Instant;
 
 pub const STORE_CLASS: &str = "blob_store";
 
@@ -31,8 +33,6 @@ pub const STORE_CLASS: &str = "blob_store";
 const CHUNK_BYTES: usize = STREAM_READ_BYTES;
 /// A `GET` of a blob up to this size counts as a lookup, so slow transfers cannot delay it.
 const SMALL_BYTES: u64 = 16 << 10;
-/// Number of times that a `GET` starts again if its blob is replaced before the first chunk is read.
-const ATTEMPTS: u32 = 10;
 
 pub fn failed(error: BlobError) -> Problem {
     match error {
@@ -48,27 +48,39 @@ struct Store {
     upstream: Upstream,
     id: ServerId,
     coder: &'static Coder,
+    /// Whether the cluster version has tags.
+    has_tags: bool,
     /// Held until the last operation has ended, even if the caller has left.
     permits: Arc<[Permit]>,
 }
 
-pub async fn answer(gateway: &Gateway, [store, name]: [String; 2], request: Request) -> Answer {
+pub async fn answer(
+    gateway: &Gateway,
+    [store_name, name]: [String; 2],
+    request: Request,
+) -> Answer {
     let (request, body) = request.into_parts();
     let caller = Caller::of(gateway, &request.headers).await?;
-    caller.check(&["blobs", &store, &name])?;
+    caller.check(&["blobs", &store_name, &name])?;
     match request.method {
         Method::GET | Method::HEAD => {}
-        Method::PUT | Method::DELETE => {
-            caller.check_write()?;
-            headers::check_unconditional(&request.headers)?;
-        }
+        Method::PUT | Method::DELETE => caller.check_write()?,
         _ => return Err(not_allowed("GET, HEAD, PUT, DELETE")),
+    }
+    let mut query = request.uri.query().unwrap_or_default().split('&');
+    if query.any(|it| {
+        it.split('=')
+            .next()
+            .is_some_and(|name| name.eq_ignore_ascii_case("op"))
+    }) {
+        let detail = "`?op=` is not supported: PUT replaces a whole blob, GET reads it and DELETE removes it";
+        return Err(Problem::new(problem::BAD_REQUEST, detail));
     }
     let is_exposed = gateway
         .api
         .stores
         .iter()
-        .any(|it| *it == "*" || *it == store);
+        .any(|it| *it == "*" || *it == store_name);
     let missing = || {
         let why = match is_exposed {
             true => "exists; a program creates one with `name (…)`",
@@ -76,7 +88,7 @@ pub async fn answer(gateway: &Gateway, [store, name]: [String; 2], request: Requ
         };
         Problem::new(
             problem::NOT_FOUND,
-            format!("no blob store named {} {why}", shown(&store)),
+            format!("no blob store named {} {why}", shown(&store_name)),
         )
     };
     let class = gateway
@@ -85,58 +97,120 @@ pub async fn answer(gateway: &Gateway, [store, name]: [String; 2], request: Requ
         .filter(|_| is_exposed)
         .ok_or_else(missing)?;
     let (entry, _) = gateway
-        .look_up(|it| gateway.named(it, class, &store))
+        .look_up(|it| gateway.named(it, class, &store_name))
         .await?
         .ok_or_else(missing)?;
     check_name(&name).map_err(|why| failed(why.into()))?;
+    let host = &gateway.upstream.host;
+    let has_tags = host.cluster_version() >= BLOB_TAG_VERSION;
+    let condition = match request.method {
+        Method::PUT | Method::DELETE => conditions::of_write(&request.headers, has_tags)?,
+        _ => None,
+    };
     let lookup = gateway.capacity.lookup(entry.id).await?;
     let mut store = Store {
         upstream: gateway.upstream.clone(),
         id: entry.id,
         coder: gateway.api.program.coder().ok_or_else(missing)?,
+        has_tags,
         permits: Arc::new(lookup),
     };
     if matches!(request.method, Method::GET | Method::PUT) {
         // Requests for a store that does not answer must not take the places of other transfers.
         let wanted = name.clone();
-        let found = store.run(move |client, id| unless_removed(find(client, id, wanted)));
-        // The size is unknown if the blob was being replaced.
-        let is_small = found
-            .await?
-            .is_none_or(|it| it.is_some_and(|(_, size)| size <= SMALL_BYTES));
+        let found =
+            store.run(move |client, id| unless_removed(Found::named(client, id, wanted, has_tags)));
+        // The inner `None` means that the blob was being replaced.
+        let found = found.await?;
+        // This saves the upload. The store checks the condition again at the commit.
+        if let Some(condition) = condition.as_ref().filter(|_| found != Some(None))
+            && !condition.holds(found.flatten().and_then(|it| it.tag))
+        {
+            return Err(conditions::failed());
+        }
+        let is_small = found.is_none_or(|it| it.is_some_and(|it| it.size <= SMALL_BYTES));
         if request.method == Method::PUT || !is_small {
             // Waiting for a place must not hold up the store's lookups.
             store.permits = Arc::default();
             store.permits = Arc::new(gateway.capacity.transfer(store.id).await?);
         }
     }
-    match request.method {
-        Method::PUT => {
+    let tag = match (&request.method, condition) {
+        (&Method::PUT, condition) => {
             let body = Limited::new(
                 &request.headers,
                 body,
                 u64::from(gateway.api.blob_mib) << 20,
             )?;
-            store.put(name, body).await?;
+            let draft = store.upload(body, Checksums::of(&request.headers)?).await?;
+            // The token may have lost its rights during a long upload.
+            let caller = caller.among(&revocations::tokens(host))?;
+            caller
+                .check(&["blobs", &store_name, &name])
+                .and(caller.check_write())?;
+            draft.publish(name, condition).await?
         }
-        Method::DELETE => drop(store.command(Command::Remove(name)).await?),
-        _ => {
-            return store.get(name, &request.method, &request.headers).await;
+        (&Method::DELETE, condition) => {
+            let command = match condition {
+                Some(condition) => Command::Conditional {
+                    name,
+                    condition,
+                    draft: None,
+                },
+                None => Command::Remove(name),
+            };
+            if store.command(command).await? == Reply::Conflict {
+                return Err(conditions::failed());
+            }
+            None
         }
-    }
-    Ok(StatusCode::NO_CONTENT.into_response())
+        (verb, _) => return store.get(name, verb, &request.headers).await,
+    };
+    let entity_tag = AppendHeaders(tag.map(|it| (ETAG, conditions::entity_tag(it))));
+    Ok((StatusCode::NO_CONTENT, entity_tag).into_response())
 }
 
-/// An epoch of a store. Closing it removes its draft, as does its expiry if this host fails.
-struct Epoch(Store, u64);
+/// A blob at one moment.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Found {
+    blob: BlobId,
+    size: u64,
+    /// `None` before cluster version 4.
+    tag: Option<Tag>,
+}
 
-impl Drop for Epoch {
-    fn drop(&mut self) {
-        let (store, epoch, is_pin) = (self.0.clone(), self.1, false);
-        if let Ok(runtime) = tokio::runtime::Handle::try_current() {
-            runtime
-                .spawn(async move { store.command(Command::CloseEpoch { epoch, is_pin }).await });
+impl Found {
+    fn tagged(client: &mut Client, blob: BlobId) -> Result<Self, BlobError> {
+        match client.blob_query(blob.store, &Query::Tag(blob.number))? {
+            Reply::Tagged { size, tag } => Ok(Self {
+                blob,
+                size,
+                tag: Some(tag),
+            }),
+            _ => Err(BlobError::unexpected()),
         }
+    }
+
+    /// Returns the blob with this name, or `None` if it is replaced meanwhile.
+    fn named(
+        client: &mut Client,
+        store: ServerId,
+        name: String,
+        has_tags: bool,
+    ) -> Result<Option<Self>, BlobError> {
+        let number = client
+            .blob_query(store, &Query::Find(name))?
+            .number()
+            .unwrap_or_default();
+        let blob = BlobId { store, number };
+        unless_removed(match has_tags {
+            true => Self::tagged(client, blob),
+            false => client.blob_size(blob).map(|size| Self {
+                blob,
+                size,
+                tag: None,
+            }),
+        })
     }
 }
 
@@ -160,180 +234,11 @@ impl Store {
             .await
     }
 
-    /// Like `run`, for an operation on a draft, which disappears if its epoch expires.
-    async fn on_draft<T: Send + 'static>(
-        &self,
-        operation: impl FnOnce(&mut Client, ServerId) -> Result<T, BlobError> + Send + 'static,
-    ) -> Result<T, Problem> {
-        self.run(|client, store| match operation(client, store) {
-            Err(BlobError::Failed(Failure::Missing(_))) => Err(expired()),
-            done => done,
-        })
-        .await
-    }
-
-    /// Writes a draft, and gives it its name only when it is complete.
-    async fn put(&self, name: String, mut body: Limited) -> Result<(), Problem> {
-        let epoch = Epoch(
-            self.clone(),
-            self.run(|client, store| client.open_epoch(store, false))
-                .await?,
-        );
-        let number = self.command(Command::Draft(epoch.1)).await?.number();
-        let (store, number) = (self.id, number.ok_or_else(|| failed(expired()))?);
-        let (blob, coder) = (BlobId { store, number }, self.coder);
-        let (mut size, layout) = self
-            .on_draft(move |client, _| client.blob_shape(blob))
-            .await?;
-        // Whole stripes need no read before the write.
-        let chunk_bytes = CHUNK_BYTES.next_multiple_of(layout.stripe_bytes());
-        let (mut chunk, mut renewed, mut is_complete) = (Vec::new(), Instant::now(), false);
-        while !is_complete {
-            match body.next(Instant::now() + body::TIMEOUT).await? {
-                Some(piece) => chunk.extend_from_slice(&piece),
-                None => is_complete = true,
-            }
-            if renewed.elapsed() > layout.epoch_timeout / 8 {
-                renewed = Instant::now();
-                self.command(Command::RenewEpoch(epoch.1)).await?;
-            }
-            while chunk.len() >= chunk_bytes || (is_complete && !chunk.is_empty()) {
-                let rest = chunk.split_off(chunk_bytes.min(chunk.len()));
-                let (length, whole) = (chunk.len() as u64, std::mem::replace(&mut chunk, rest));
-                let edit = Edit::Write(size, whole.into());
-                self.on_draft(move |client, _| client.edit_blob(blob, &edit, coder))
-                    .await?;
-                size += length;
-            }
-        }
-        let publish = Command::Publish { blob: number, name };
-        self.on_draft(move |client, store| client.blob_command(store, &publish))
+    async fn find(&self, name: &str) -> Result<Option<Found>, Problem> {
+        let (name, has_tags) = (name.to_owned(), self.has_tags);
+        self.run(move |client, store| Found::named(client, store, name, has_tags))
             .await
-            .map(drop)
     }
-
-    /// If the blob is replaced during the transfer, the response breaks off instead of mixing two versions.
-    async fn get(mut self, name: String, verb: &Method, headers: &HeaderMap) -> Answer {
-        let mut attempts = 1..ATTEMPTS;
-        let Opened {
-            blob,
-            size,
-            asked,
-            end,
-            first,
-        } = loop {
-            match self.open(&name, verb, headers).await? {
-                Some(opened) => break opened,
-                None if attempts.next().is_some() => {}
-                None => {
-                    return Err(Problem::new(
-                        problem::UNAVAILABLE,
-                        "the blob keeps being replaced",
-                    ));
-                }
-            }
-        };
-        if size <= SMALL_BYTES {
-            self.permits = Arc::default();
-        }
-        let range = asked.clone().unwrap_or(0..size);
-        let status = if asked.is_some() {
-            StatusCode::PARTIAL_CONTENT
-        } else {
-            StatusCode::OK
-        };
-        let about = [
-            (CONTENT_LENGTH, (range.end - range.start).to_string()),
-            (ACCEPT_RANGES, "bytes".to_owned()),
-            (CONTENT_DISPOSITION, "attachment".to_owned()),
-        ];
-        let asked = asked.map(|it| {
-            (
-                CONTENT_RANGE,
-                format!("bytes {}-{}/{size}", it.start, it.end - 1),
-            )
-        });
-        let chunks = try_unfold(
-            (self, range.start, Some(first)),
-            move |(store, at, first)| async move {
-                let chunk = match first {
-                    Some(chunk) => chunk,
-                    None => (store.read(blob, at, end).await.ok().flatten())
-                        .ok_or_else(|| io::Error::other("the blob cannot be read"))?,
-                };
-                let next = (store, at + chunk.len() as u64, None);
-                Ok::<_, io::Error>((!chunk.is_empty()).then_some((chunk, next)))
-            },
-        );
-        let headers = (
-            data_headers("application/octet-stream"),
-            about,
-            AppendHeaders(asked),
-        );
-        Ok((status, headers, Body::from_stream(chunks)).into_response())
-    }
-
-    /// Finds a blob and reads its first chunk, so that an error can still be a problem document. Returns
-    /// `None` if the blob is replaced meanwhile.
-    async fn open(
-        &self,
-        name: &str,
-        verb: &Method,
-        headers: &HeaderMap,
-    ) -> Result<Option<Opened>, Problem> {
-        let name = name.to_owned();
-        let found = self.run(move |client, store| find(client, store, name));
-        let Some((blob, size)) = found.await? else {
-            return Ok(None);
-        };
-        let asked = headers::range(headers, size)?;
-        let Range { start, end } = asked.clone().unwrap_or(0..size);
-        let end = if verb == Method::HEAD { start } else { end };
-        let first = self.read(blob, start, end).await?;
-        Ok(first.map(|first| Opened {
-            blob,
-            size,
-            asked,
-            end,
-            first,
-        }))
-    }
-
-    /// Returns the next chunk of a range, which is empty at its end, or `None` if the blob no longer has it.
-    async fn read(&self, blob: BlobId, offset: u64, end: u64) -> Result<Option<Bytes>, Problem> {
-        let (count, coder) = ((end - offset).min(CHUNK_BYTES as u64) as usize, self.coder);
-        if count == 0 {
-            return Ok(Some(Bytes::new()));
-        }
-        let bytes =
-            self.run(move |client, _| unless_removed(client.read_blob(blob, offset, count, coder)));
-        Ok(bytes.await?.filter(|it| it.len() == count).map(Bytes::from))
-    }
-}
-
-/// The start of a response with a blob.
-struct Opened {
-    blob: BlobId,
-    size: u64,
-    /// The range in the request.
-    asked: Option<Range<u64>>,
-    /// The offset at which the body ends.
-    end: u64,
-    first: Bytes,
-}
-
-/// Returns a blob and its size, or `None` if it is replaced meanwhile.
-fn find(
-    client: &mut Client,
-    store: ServerId,
-    name: String,
-) -> Result<Option<(BlobId, u64)>, BlobError> {
-    let number = client
-        .blob_query(store, &Query::Find(name))?
-        .number()
-        .unwrap_or_default();
-    let blob = BlobId { store, number };
-    Ok(unless_removed(client.blob_size(blob))?.map(|size| (blob, size)))
 }
 
 fn unless_removed<T>(result: Result<T, BlobError>) -> Result<Option<T>, BlobError> {
@@ -341,11 +246,4 @@ fn unless_removed<T>(result: Result<T, BlobError>) -> Result<Option<T>, BlobErro
         Err(BlobError::Failed(Failure::Missing(_))) => Ok(None),
         result => result.map(Some),
     }
-}
-
-fn expired() -> BlobError {
-    Failure::Unavailable(
-        "the upload was held up for too long, and the store has dropped it".to_owned(),
-    )
-    .into()
 }

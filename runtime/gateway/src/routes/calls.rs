@@ -12,9 +12,11 @@ use crate::gateway::Gateway;
 use crate::model::{Method, Type};
 use crate::names::Names;
 use crate::problem::{self, Problem, data_headers};
+use crate::revocations;
 use axum::extract::Request;
 use axum::http::{self, HeaderMap};
 use axum::response::IntoResponse as _;
+use cmsl_runtime::call::directory::Tokens;
 use cmsl_runtime::call::queued::Standing;
 use cmsl_runtime::call::{REFRESH, changing, is_read_only};
 use cmsl_runtime::client::{CallError, Reply};
@@ -150,8 +152,8 @@ pub async fn answer(
     let reply = send(
         gateway,
         method,
-        &server,
-        &request.headers,
+        (&server, name),
+        (&caller, &request.headers),
         Encoded {
             number,
             arguments,
@@ -214,8 +216,8 @@ struct Encoded {
 async fn send(
     gateway: &Gateway,
     method: &Method,
-    server: &Receiver<'_>,
-    headers: &HeaderMap,
+    (server, name): (&Receiver<'_>, &str),
+    (caller, headers): (&Caller, &HeaderMap),
     call: Encoded,
     request_id: Option<[u8; 16]>,
 ) -> Result<Reply, Problem> {
@@ -231,7 +233,7 @@ async fn send(
     let seconds = headers::preference(headers, "wait")
         .and_then(|it| headers::number(it.strip_suffix('s').unwrap_or(it)));
     let wait = Duration::from_secs(seconds.unwrap_or(WAIT_SECONDS).min(WAIT_SECONDS_MAX));
-    let call = |method, arguments, permit| {
+    let call = |method, arguments, permit, interruption| {
         gateway.upstream.call(EncodedCall {
             name: MethodName {
                 class: about.class,
@@ -243,6 +245,7 @@ async fn send(
             request_id,
             timeout: CALL_TIMEOUT,
             wait,
+            interruption,
             permit,
         })
     };
@@ -256,22 +259,36 @@ async fn send(
     let accepts_stale =
         || headers::preference(headers, "reads").is_some_and(|it| it.eq_ignore_ascii_case("any"));
     if is_read_only(number) && server.reads == Reads::Any && !accepts_stale() {
-        call(REFRESH, Vec::new(), Box::new(()))
+        call(REFRESH, Vec::new(), Box::new(()), None)
             .await
             .map_err(failed)?;
     }
     if !about.waits {
-        return call(number, arguments, Box::new((permit, memory)))
+        return call(number, arguments, Box::new((permit, memory)), None)
             .await
             .map_err(failed);
     }
+    let (caller, name) = (caller.clone(), name.to_owned());
+    let check = move |tokens: &Tokens| match about.is_anonymous {
+        true => Ok(()),
+        false => caller.among(tokens).and_then(|it| {
+            it.check(&[about.class, &name, about.name])
+                .and(it.check_write())
+        }),
+    };
+    // A call that has already run keeps its result, which would otherwise be lost.
+    let (host, recheck) = (&gateway.upstream.host, check.clone());
+    let revoked = gateway
+        .revocations
+        .watch(host, move |tokens| check(tokens).is_err());
     // The arguments stay in memory while the call waits.
     let (reply, mut stopping) = (
-        call(number, arguments, Box::new(permit)),
+        call(number, arguments, Box::new(permit), Some(Box::pin(revoked))),
         gateway.stopping.subscribe(),
     );
     match select(pin!(reply), pin!(stopping.wait_for(|it| *it))).await {
         Either::Left((Ok(reply), _)) if is_withdrawn(&reply) => {
+            recheck(&revocations::tokens(host))?;
             let detail = format!(
                 "the condition of {} did not hold within {} s",
                 about.name,

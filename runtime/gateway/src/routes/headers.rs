@@ -1,11 +1,7 @@
-//! Parses the headers `Idempotency-Key`, `Prefer` and `Range`, and refuses those that it cannot honour.
+//! Parses the headers `Idempotency-Key` and `Prefer`.
 
 use crate::problem::{self, Problem};
-use axum::http::header::{
-    CONTENT_RANGE, IF_MATCH, IF_NONE_MATCH, IF_RANGE, IF_UNMODIFIED_SINCE, RANGE,
-};
 use axum::http::{HeaderMap, HeaderName};
-use std::ops::Range;
 
 pub const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
 pub const PREFER: HeaderName = HeaderName::from_static("prefer");
@@ -31,15 +27,6 @@ pub fn idempotency_key(headers: &HeaderMap) -> Result<&[u8], Problem> {
     Err(Problem::new(problem::KEY_REQUIRED, detail))
 }
 
-/// Refuses a partial or conditional write, which would otherwise replace or remove the whole blob.
-pub fn check_unconditional(headers: &HeaderMap) -> Result<(), Problem> {
-    let mut unsupported = [CONTENT_RANGE, IF_MATCH, IF_NONE_MATCH, IF_UNMODIFIED_SINCE].into_iter();
-    unsupported.find(|it| headers.contains_key(it)).map_or(Ok(()), |name| {
-        let detail = format!("the header `{name}` is not supported: a write always affects the whole blob, without a condition");
-        Err(Problem::new(problem::BAD_REQUEST, detail))
-    })
-}
-
 /// Returns the value of a preference, as RFC 7240 defines them.
 pub fn preference<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     let lines = headers
@@ -57,32 +44,4 @@ pub fn preference<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
 pub fn number(digits: &str) -> Option<u64> {
     let is_number = !digits.is_empty() && digits.bytes().all(|it| it.is_ascii_digit());
     is_number.then(|| digits.parse().unwrap_or(u64::MAX))
-}
-
-/// Returns the part of a blob that the request asks for, or `None` for the whole blob. As RFC 9110
-/// permits, that is also the answer to several ranges or an invalid one. A blob can change in place and
-/// has no validator, so no `If-Range` matches.
-pub fn range(headers: &HeaderMap, size: u64) -> Result<Option<Range<u64>>, Problem> {
-    let parse = || {
-        let (unit, range) = headers.get(RANGE)?.to_str().ok()?.split_once('=')?;
-        (unit.eq_ignore_ascii_case("bytes") && !headers.contains_key(IF_RANGE)).then_some(())?;
-        Some(match range.trim().split_once('-')? {
-            ("", count) => size.saturating_sub(number(count)?)..size,
-            (first, "") => number(first)?..size,
-            (first, last) => {
-                let (first, last) = (number(first)?, number(last)?);
-                (first <= last).then_some(first..last.saturating_add(1).min(size))?
-            }
-        })
-    };
-    match parse() {
-        Some(range) if range.is_empty() => {
-            let problem = Problem::new(
-                problem::RANGE_NOT_SATISFIABLE,
-                format!("the blob has {size} bytes"),
-            );
-            Err(problem.with_header(CONTENT_RANGE, &format!("bytes */{size}")))
-        }
-        range => Ok(range),
-    }
 }

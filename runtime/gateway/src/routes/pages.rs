@@ -65,7 +65,7 @@ pub fn routes(docs: Docs) -> Router<Arc<Gateway>> {
         })
 }
 
-async fn ready(State(gateway): State<Arc<Gateway>>) -> Answer {
+pub async fn ready(State(gateway): State<Arc<Gateway>>) -> Answer {
     gateway.catch_up().await?;
     Ok((data_headers("text/plain"), "ready\n").into_response())
 }

@@ -1,5 +1,6 @@
 //! One HTTP/1.1 connection, with the time limits that keep a slow or silent client from holding it.
 
+use super::tls::Acceptor;
 use crate::problem::{self, Problem};
 use axum::Router;
 use cmsl_runtime::mutex::Mutex;
@@ -9,21 +10,20 @@ use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use std::io::{self, IoSlice};
 use std::pin::{Pin, pin};
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout, timeout_at};
-use tokio_rustls::TlsAcceptor;
 use tower_service::Service as _;
 
 const HEAD_BYTES_MAX: usize = 16 << 10;
 /// Time limit for a TLS handshake, and for the head of a request.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(5);
-/// Time for which a client may neither read its response nor send another request. Proxies usually close an
-/// idle connection earlier, so they do not race with this.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(75);
+/// Time for which a client may leave its response unread.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(75);
 /// Time for which a closing connection discards input. Unread input would reset it, and the client might
 /// lose the response that refuses its body.
 const LINGER: Duration = Duration::from_secs(2);
@@ -37,6 +37,8 @@ enum Phase {
     Handling,
     /// The response is being sent, or has been. The time is that of the last progress.
     Idle(Instant),
+    /// The client has not accepted any of the response since this time.
+    Stalled(Instant),
 }
 
 struct Activity(Mutex<Phase>);
@@ -48,45 +50,58 @@ impl Activity {
         *phase
     }
 
-    fn deadline(&self) -> Option<Instant> {
+    fn deadline(&self, idle_timeout: Duration) -> Option<Instant> {
         match self.update(|same| same) {
             Phase::Head(since) => Some(since + HEAD_TIMEOUT),
             Phase::Handling => None,
-            Phase::Idle(since) => Some(since + IDLE_TIMEOUT),
+            Phase::Idle(since) => Some(since + idle_timeout),
+            Phase::Stalled(since) => Some(since + WRITE_TIMEOUT),
         }
     }
 }
 
-pub async fn serve(
-    mut stream: TcpStream,
-    acceptor: Option<TlsAcceptor>,
-    router: Router,
-    stopping: watch::Receiver<bool>,
-) {
-    let _ = stream.set_nodelay(true);
-    let Some(acceptor) = acceptor else {
-        return serve_http(stream, router, stopping).await;
-    };
-    let (deadline, mut first) = (Instant::now() + HEAD_TIMEOUT, [0]);
-    match (timeout_at(deadline, stream.peek(&mut first)).await, first) {
-        (Ok(Ok(1)), [HANDSHAKE]) => {
-            if let Ok(Ok(stream)) = timeout_at(deadline, acceptor.accept(stream)).await {
-                serve_http(stream, router, stopping).await;
+/// The settings that all connections share.
+#[derive(Clone)]
+pub struct Service {
+    pub router: Router,
+    pub acceptor: Option<Arc<Acceptor>>,
+    pub idle_timeout: Duration,
+}
+
+impl Service {
+    pub async fn serve(self, mut stream: TcpStream, stopping: watch::Receiver<bool>) {
+        let Self {
+            router,
+            acceptor,
+            idle_timeout,
+        } = self;
+        let _ = stream.set_nodelay(true);
+        let Some(acceptor) = acceptor else {
+            return serve_http(stream, router, idle_timeout, stopping).await;
+        };
+        let (deadline, mut first) = (Instant::now() + HEAD_TIMEOUT, [0]);
+        match (timeout_at(deadline, stream.peek(&mut first)).await, first) {
+            (Ok(Ok(1)), [HANDSHAKE]) => {
+                if let Ok(Some(stream)) = timeout_at(deadline, acceptor.accept(stream)).await {
+                    serve_http(stream, router, idle_timeout, stopping).await;
+                }
             }
+            (Ok(Ok(1)), _) => {
+                let head = "HTTP/1.1 400 Bad Request\r\ncontent-type: application/problem+json\r\nconnection: close\r\n\r\n";
+                let body =
+                    Problem::new(problem::BAD_REQUEST, "this port serves https://").document();
+                let _ = stream.write_all(&[head.as_bytes(), &body].concat()).await;
+                linger(stream).await;
+            }
+            _ => {}
         }
-        (Ok(Ok(1)), _) => {
-            let head = "HTTP/1.1 400 Bad Request\r\ncontent-type: application/problem+json\r\nconnection: close\r\n\r\n";
-            let body = Problem::new(problem::BAD_REQUEST, "this port serves https://").document();
-            let _ = stream.write_all(&[head.as_bytes(), &body].concat()).await;
-            linger(stream).await;
-        }
-        _ => {}
     }
 }
 
 async fn serve_http(
     mut stream: impl AsyncRead + AsyncWrite + Unpin,
     router: Router,
+    idle_timeout: Duration,
     mut stopping: watch::Receiver<bool>,
 ) {
     let activity = &Activity(Mutex::new(Phase::Head(Instant::now())));
@@ -109,9 +124,9 @@ async fn serve_http(
         let (mut stop, mut is_stopping) = (pin!(stopping.changed()), false);
         loop {
             // No new deadline is earlier than this.
-            let next_look = Instant::now() + HEAD_TIMEOUT;
+            let next_look = Instant::now() + HEAD_TIMEOUT.min(idle_timeout);
             let until = activity
-                .deadline()
+                .deadline(idle_timeout)
                 .map_or(next_look, |it| it.min(next_look));
             let event = async {
                 match is_stopping {
@@ -128,7 +143,13 @@ async fn serve_http(
                     is_stopping = true;
                     connection.as_mut().graceful_shutdown();
                 }
-                Err(_) if activity.deadline().is_some_and(|it| it <= Instant::now()) => return,
+                Err(_)
+                    if activity
+                        .deadline(idle_timeout)
+                        .is_some_and(|it| it <= Instant::now()) =>
+                {
+                    return;
+                }
                 Err(_) => {}
             }
         }
@@ -153,12 +174,12 @@ struct Watched<'a, S>(&'a mut S, &'a Activity);
 
 impl<S> Watched<'_, S> {
     fn wrote(&self, written: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
-        let written = ready!(written);
-        self.1.update(|phase| match phase {
-            Phase::Handling => phase,
-            Phase::Head(_) | Phase::Idle(_) => Phase::Idle(Instant::now()),
+        self.1.update(|phase| match (phase, written.is_ready()) {
+            (Phase::Handling, _) | (Phase::Head(_) | Phase::Stalled(_), false) => phase,
+            (Phase::Idle(since), false) => Phase::Stalled(since),
+            (_, true) => Phase::Idle(Instant::now()),
         });
-        Poll::Ready(written)
+        written
     }
 }
 
@@ -171,7 +192,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Watched<'_, S> {
         let read = ready!(Pin::new(&mut *self.0).poll_read(task, buffer));
         self.1.update(|phase| match phase {
             Phase::Idle(_) => Phase::Head(Instant::now()),
-            Phase::Head(_) | Phase::Handling => phase,
+            Phase::Head(_) | Phase::Handling | Phase::Stalled(_) => phase,
         });
         Poll::Ready(read)
     }

@@ -1,8 +1,12 @@
 //! TLS with a certificate that is read again when its files change.
 
+use crate::gateway::Gateway;
+use crate::metrics::Metrics;
 use cmsl_runtime::kernel::gateway::LocalHost;
 use cmsl_runtime::kernel::monitoring::log::Level;
 use cmsl_runtime::mutex::Mutex;
+use der::asn1::{AnyRef, GeneralizedTime, UtcTime};
+use der::{Decode as _, SliceReader, Tag, Tagged as _};
 use rustls::ServerConfig;
 use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::pem::PemObject as _;
@@ -11,10 +15,15 @@ use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
+use tokio_rustls::server::TlsStream;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// Minimum interval between two log lines about failed handshakes.
+const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The files of the certificate chain and of its key.
 type Files = (PathBuf, PathBuf);
@@ -57,10 +66,47 @@ fn parse(contents: &Contents) -> Result<Arc<CertifiedKey>, String> {
         .ok_or("--gateway-cert: the file has no certificate in PEM format")?;
     let key = PrivateKeyDer::from_pem_slice(key)
         .map_err(|_| "--gateway-key: the file has no unencrypted private key in PEM format")?;
-    let certified = CertifiedKey::from_der(chain, key, &provider());
+    let key = provider().key_provider.load_private_key(key).map_err(|_| {
+        "--gateway-key: the key is not supported; use RSA with 2048 to 4096 bits, ECDSA with P-256 or P-384, or Ed25519"
+    })?;
+    let certified = CertifiedKey::new(chain, key);
     certified
-        .map(Arc::new)
-        .map_err(|why| format!("--gateway-key does not fit --gateway-cert: {why}"))
+        .keys_match()
+        .map_err(|why| format!("--gateway-key does not fit --gateway-cert: {why}"))?;
+    Ok(Arc::new(certified))
+}
+
+/// Returns the values in a DER sequence.
+fn fields(sequence: AnyRef<'_>) -> Option<impl Iterator<Item = AnyRef<'_>>> {
+    let mut reader = SliceReader::new(sequence.value()).ok()?;
+    Some(std::iter::from_fn(move || AnyRef::decode(&mut reader).ok()))
+}
+
+/// Returns the end of a certificate's validity, since 1970.
+fn expiry(certificate: &[u8]) -> Option<Duration> {
+    let signed = fields(AnyRef::from_der(certificate).ok()?)?.next()?;
+    // RFC 5280, 4.1: the sequences before the validity are the signature's algorithm and the issuer.
+    let validity = fields(signed)?
+        .filter(|it| it.tag() == Tag::Sequence)
+        .nth(2)?;
+    let end = fields(validity)?.nth(1)?;
+    match end.tag() {
+        Tag::UtcTime => end
+            .decode_as::<UtcTime>()
+            .ok()
+            .map(|it| it.to_unix_duration()),
+        _ => end
+            .decode_as::<GeneralizedTime>()
+            .ok()
+            .map(|it| it.to_unix_duration()),
+    }
+}
+
+fn export_expiry(certified: &CertifiedKey, metrics: &Metrics) {
+    let expiry = certified.cert.first().and_then(|it| expiry(it));
+    metrics
+        .certificate_expiry
+        .store(expiry.map_or(0, |it| it.as_secs()), Ordering::Relaxed);
 }
 
 /// A certificate that has been loaded and checked.
@@ -92,13 +138,60 @@ impl Tls {
     }
 
     /// Returns the acceptor, and starts a task that follows the certificate's files.
-    pub fn acceptor(self, host: LocalHost) -> TlsAcceptor {
-        tokio::spawn(follow(self.files, self.contents, self.current, host));
-        Arc::new(self.config).into()
+    pub fn acceptor(self, gateway: &Gateway) -> Acceptor {
+        let (host, metrics) = (gateway.upstream.host.clone(), Arc::clone(&gateway.metrics));
+        export_expiry(&self.current.0.lock(), &metrics);
+        tokio::spawn(follow(
+            self.files,
+            self.contents,
+            self.current,
+            host.clone(),
+            metrics,
+        ));
+        Acceptor {
+            tls: Arc::new(self.config).into(),
+            host,
+            last_logged: Mutex::default(),
+        }
     }
 }
 
-async fn follow(files: Files, mut known: Contents, current: Arc<Current>, host: LocalHost) {
+pub struct Acceptor {
+    tls: TlsAcceptor,
+    host: LocalHost,
+    last_logged: Mutex<Option<Instant>>,
+}
+
+impl Acceptor {
+    /// Runs the handshake. A proxy tells its clients nothing about a failure, so the host logs it.
+    pub async fn accept(&self, stream: TcpStream) -> Option<TlsStream<TcpStream>> {
+        let peer = stream.peer_addr().ok()?;
+        let why = match self.tls.accept(stream).await {
+            Ok(stream) => return Some(stream),
+            Err(why) => why,
+        };
+        let mut last = self.last_logged.lock();
+        // Other kinds of errors mean that the client has left.
+        if why.kind() == std::io::ErrorKind::InvalidData
+            && last.is_none_or(|it| it.elapsed() >= LOG_INTERVAL)
+        {
+            *last = Some(Instant::now());
+            self.host.log(
+                Level::Warning,
+                &format!("gateway: the TLS handshake with {peer} failed: {why}"),
+            );
+        }
+        None
+    }
+}
+
+async fn follow(
+    files: Files,
+    mut known: Contents,
+    current: Arc<Current>,
+    host: LocalHost,
+    metrics: Arc<Metrics>,
+) {
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
         let files = files.clone();
@@ -108,6 +201,7 @@ async fn follow(files: Files, mut known: Contents, current: Arc<Current>, host: 
         }
         match parse(&known) {
             Ok(certified) => {
+                export_expiry(&certified, &metrics);
                 *current.0.lock() = certified;
                 host.log(Level::Info, "gateway: loaded the new certificate");
             }

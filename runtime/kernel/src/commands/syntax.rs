@@ -73,7 +73,15 @@ pub(super) fn kernel() -> Command {
         .args(monitoring())
         .args(gateway::arguments())
         .arg(with_parent())
-        .subcommands([init(), run(), invite(), join(), remove(), status()])
+        .subcommands([
+            init(),
+            run(),
+            invite(),
+            join(),
+            remove(),
+            status(),
+            prestop(),
+        ])
         .subcommands([backup(), rescue(), verify(), restore()])
         .subcommands([dump(), super::load::subcommand(), delete(), probe()])
         .subcommands([tolerance(), rebalance(), request_ids(), decide(), readmit()])
@@ -293,15 +301,29 @@ fn status() -> Command {
     let about = "Show the hosts, servers and replicas of the cluster";
     let forms = [
         "BIN kernel status (--data FOLDER | --key FILE) [--json]",
-        "BIN kernel status --ready --data FOLDER",
+        "BIN kernel status (--ready | --serving | --alive) --data FOLDER",
     ];
     let ready = "Print nothing if this host is ready. Otherwise print the reason and\n\
                  exit with status 125";
+    let serving = "Like --ready, but also require that the gateway listens. Once this\n\
+                   has passed, ignore other hosts until this one restarts";
+    let alive = "Like --ready, but require only that this host responds";
     admin_command("status", about, &forms)
         .args([data(), byzantine::operator_key()])
         .arg(switch("json", "Print the status as JSON"))
         .arg(switch("ready", ready).overrides_with("json"))
+        .arg(switch("serving", serving).conflicts_with_all(["json", "ready", "key"]))
+        .arg(switch("alive", alive).conflicts_with_all(["json", "ready", "key", "serving"]))
         .after_help("If both --json and --ready are given, the last one applies.")
+}
+
+fn prestop() -> Command {
+    let about = "Wait until this host can be stopped without the loss of a quorum";
+    admin_command("prestop", about, &["BIN kernel prestop --data FOLDER"])
+        .arg(data().required(true))
+        .after_help(
+            "It then waits for another 5 s, in which a load balancer can stop using the host.",
+        )
 }
 
 fn backup() -> Command {

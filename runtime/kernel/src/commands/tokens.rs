@@ -27,8 +27,8 @@ pub(super) fn subcommand() -> clap::Command {
     let about = "Print a new bearer token for the HTTP gateway, or list the tokens";
     let form = "BIN kernel token [NAME] (--data FOLDER | --cluster CLUSTER)\n                        \
                 [--allow PATTERN]… [--read-only] [--from-file FILE] [--retire]";
-    let allow = "Permit CLASS/NAME/METHOD, /FUNCTION or blobs/STORE/NAME, in which each\n\
-                 part may end with `*`. `status` permits the status page, and `*` everything";
+    let allow = "Permit CLASS/NAME/METHOD or blobs/STORE/NAME, in which each part may end\n\
+                 with `*`, or /FUNCTION. `status` permits the status page, and `*` everything";
     let options = [
         option("allow", "PATTERN", allow).action(ArgAction::Append),
         switch("read-only", "Permit only requests that change nothing"),
@@ -122,6 +122,9 @@ pub fn token(cluster: &Contact, command: &TokenCommand) -> Result<String, Comman
     if command.call != TokenCall::List {
         await_all_hosts(cluster);
     }
+    if let TokenCall::Add(token) = &command.call {
+        warn_of_mismatches(cluster, &token.rights.patterns);
+    }
     let width = listed.iter().map(|it| it.name.chars().count()).max();
     let (width, mut text) = (width.unwrap_or(0), String::new());
     for token in listed {
@@ -135,6 +138,23 @@ pub fn token(cluster: &Contact, command: &TokenCommand) -> Result<String, Comman
         let _ = writeln!(text, "{name:width$}  {patterns}{reads}{second}");
     }
     Ok(text)
+}
+
+/// The patterns stay in force, because a later program or server may match them.
+fn warn_of_mismatches(cluster: &Contact, patterns: &[String]) {
+    let (Some(gateway), Ok(status)) = (
+        crate::gateway::offered(),
+        status_of(cluster, &cluster.access()),
+    ) else {
+        return;
+    };
+    let servers = status.servers.iter().map(|it| &it.about);
+    let servers = Vec::from_iter(servers.filter_map(|it| Some((&*it.class, it.name.as_deref()?))));
+    for pattern in patterns {
+        if let Some(why) = gateway.mismatch(pattern, &servers) {
+            eprintln!("warning: --allow {pattern} matches nothing at present: {why}");
+        }
+    }
 }
 
 /// Waits until the hosts that follow the directory's leader have applied its commands, so that their

@@ -115,6 +115,8 @@ pub struct Change {
     pub version: Option<ClusterVersion>,
     /// The new tokens of the gateway, if they change.
     pub tokens: Option<Arc<Tokens>>,
+    /// The time of a new backup. The encoding needs `tokens` to be set too.
+    pub backed_up: Option<u64>,
 }
 
 impl Change {
@@ -159,6 +161,8 @@ pub struct Catalogue {
     pub(crate) roster: Arc<Roster>,
     pub(crate) version: ClusterVersion,
     pub tokens: Arc<Tokens>,
+    /// The time of the latest backup in seconds since 1970, or 0.
+    pub(crate) backed_up: u64,
     pub(crate) index: Index,
 }
 
@@ -173,6 +177,7 @@ impl Default for Catalogue {
             roster: Arc::default(),
             version: ClusterVersion::default(),
             tokens: Arc::default(),
+            backed_up: 0,
             index: Index::default(),
         }
     }
@@ -288,6 +293,9 @@ impl Catalogue {
         if let Some(tokens) = &change.tokens {
             inverse.tokens = Some(std::mem::replace(&mut self.tokens, Arc::clone(tokens)));
         }
+        inverse.backed_up = change
+            .backed_up
+            .map(|it| std::mem::replace(&mut self.backed_up, it));
         inverse
     }
 
@@ -423,6 +431,7 @@ impl Wire for Change {
         }
         if let Some(tokens) = &self.tokens {
             tokens.write(to);
+            self.backed_up.iter().for_each(|it| it.write(to));
         }
     }
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
@@ -442,6 +451,7 @@ impl Wire for Change {
             roster,
             version,
             tokens: (from.remaining() > 0).then(|| from.value()).transpose()?,
+            backed_up: (from.remaining() > 0).then(|| from.value()).transpose()?,
         })
     }
 }
@@ -453,7 +463,7 @@ impl Wire for Catalogue {
         to.sequence(self.entries.values(), |to, entry| entry.write(to));
         // The format of release 0.1.0 ends here. The newer fields are written only if they are in
         // use.
-        let has_tokens = self.tokens.revision > 0;
+        let has_tokens = self.tokens.revision > 0 || self.backed_up > 0;
         let has_version = self.version != ClusterVersion::default() || has_tokens;
         let has_roster = *self.roster != Roster::default() || has_version;
         if !self.members.has_initial_members() || !self.moves.is_empty() || has_roster {
@@ -468,6 +478,9 @@ impl Wire for Catalogue {
         }
         if has_tokens {
             self.tokens.write(to);
+        }
+        if self.backed_up > 0 {
+            to.u64(self.backed_up);
         }
     }
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
@@ -505,6 +518,9 @@ impl Wire for Catalogue {
         }
         if from.remaining() > 0 {
             catalogue.tokens = from.value()?;
+        }
+        if from.remaining() > 0 {
+            catalogue.backed_up = from.u64()?;
         }
         Ok(catalogue)
     }

@@ -92,6 +92,7 @@ impl Embedded {
             return clean_up(runtime, running, |_| report(Err(why)));
         }
         running.driver.attach(&host);
+        host.report_gateway(None);
         report(Ok(()));
         while !is_to_stop.load(Ordering::Acquire) && !ending.is_over() {
             std::thread::park();

@@ -8,9 +8,10 @@ use cmsl_base::identity::RequestId;
 use cmsl_base::wall::system_time;
 use cmsl_object::log::{self, Line};
 use cmsl_object::output::{self, STDERR, STDOUT};
+use std::borrow::Cow;
 use std::cell::RefCell;
 use std::fmt::Display;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 /// Writes the log of one host.
 #[derive(Clone)]
@@ -46,7 +47,7 @@ impl Logger {
             return subscriber::push_of_method(&self.host, logged);
         }
         if let Some(line) = self.style.method_line(now, &self.host, logged) {
-            output::log_line(line);
+            output::log_line(with_priority(logged.line.level, &line));
         }
     }
 
@@ -72,7 +73,7 @@ impl Logger {
             return subscriber::push(level, &self.host, line.to_string());
         }
         if let Some(line) = self.style.line(now, &self.host, level, line) {
-            output::log_line(line);
+            output::log_line(with_priority(level, &line));
         }
     }
 
@@ -83,12 +84,30 @@ impl Logger {
             return subscriber::push(Level::Error, &self.host, why.to_owned());
         }
         let line = self.style.line(now, &self.host, Level::Warning, why);
-        match line {
+        match line.as_deref().map(|it| with_priority(Level::Error, it)) {
             Some(line) if self.is_embedded => output::log_line(line),
             Some(line) => output::last_log_line(line),
             None => {}
         }
     }
+}
+
+/// Puts the syslog priority before each line if standard error goes to journald, which removes it again.
+#[must_use]
+pub fn with_priority(level: Level, text: &str) -> Cow<'_, str> {
+    // The variable names the journal's stream, and a process that redirects its child's output leaves it set.
+    static IS_JOURNAL: LazyLock<bool> = LazyLock::new(|| {
+        let stream =
+            rustix::fs::fstat(std::io::stderr()).map(|it| format!("{}:{}", it.st_dev, it.st_ino));
+        stream.is_ok_and(|own| std::env::var("JOURNAL_STREAM") == Ok(own))
+    });
+    let priority = match level {
+        _ if !*IS_JOURNAL => return text.into(),
+        Level::Error => "<3>",
+        Level::Warning => "<4>",
+        Level::Info => "<6>",
+    };
+    format!("{priority}{}", text.replace('\n', &format!("\n{priority}"))).into()
 }
 
 /// The host's logger, the server and the call of a job.

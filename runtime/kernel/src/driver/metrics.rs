@@ -69,9 +69,9 @@ impl Driver {
                     dropped_prints: output::STDOUT.dropped(),
                 };
                 let gateway = self
-                    .gateway_metrics
+                    .report
                     .get()
-                    .and_then(|it| it.get())
+                    .and_then(|it| it.metrics.get())
                     .map(|render| render());
                 (
                     "200 OK",

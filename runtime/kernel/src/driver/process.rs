@@ -6,11 +6,14 @@ use super::enrol::find_cluster;
 use super::shutdown::Departure;
 use super::start::{self, StartError, launch};
 use super::{LimitSettings, await_configuration, logger};
-use crate::gateway::{GatewayOptions, LocalHost, NOT_BYZANTINE};
+use crate::gateway::{LocalHost, NOT_BYZANTINE, Start};
+use crate::monitoring::log::Level;
 use crate::options::KernelOptions;
+use cmsl_base::identity::JoinState;
 use cmsl_base::signals::is_ignored;
 use cmsl_base::thread;
 use cmsl_object::{Program, output};
+use cmsl_storage::Folder;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::io::{self, Read};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -25,7 +28,7 @@ pub const FAILED: i32 = 125;
 /// Runs the kernel of a host until it is asked to stop.
 ///
 /// # Errors
-/// Fails if the kernel or its gateway cannot start.
+/// Fails if the kernel cannot start, or the gateway of a new host.
 pub fn run(program: &'static Program, options: &KernelOptions) -> Result<(), StartError> {
     if options.gateway.is_some() && options.byzantine.is_some() {
         return Err(StartError::Setting(format!("--gateway: {NOT_BYZANTINE}")));
@@ -33,9 +36,17 @@ pub fn run(program: &'static Program, options: &KernelOptions) -> Result<(), Sta
     thread::mark_essential();
     exit_on_panic();
     raise_open_files();
-    // This comes before anything is stored, so that a failed `init` or `join` can be repeated.
-    let gateway = options.gateway.as_ref().map(GatewayOptions::prepare);
-    let gateway = gateway.transpose().map_err(StartError::Setting)?;
+    // The replicas of a member must run even if its gateway cannot. A new host fails before it stores anything,
+    // so that `init` or `join` can be repeated.
+    let start = if is_member(options) {
+        Start::Lenient
+    } else {
+        Start::Strict
+    };
+    let gateway = match options.gateway.as_ref().map(|it| it.prepare(start)) {
+        Some(Err(why)) if start == Start::Strict => return Err(StartError::Setting(why)),
+        gateway => gateway.transpose(),
+    };
     let orphaned = Arc::new(Orphaned::default());
     if options.with_parent {
         orphaned.watch();
@@ -64,7 +75,18 @@ pub fn run(program: &'static Program, options: &KernelOptions) -> Result<(), Sta
     let (runtime, running) = launched.inspect_err(|_| logger::flush())?;
     let host = LocalHost::new(options, Vec::new());
     running.driver.attach(&host);
-    let gateway = gateway.map(|start| start(host));
+    let gateway = match gateway {
+        Ok(Some(start)) => Some(start(host)),
+        Ok(None) => {
+            host.report_gateway(None);
+            None
+        }
+        Err(why) => {
+            host.log(Level::Error, &format!("the gateway is down: {why}"));
+            host.report_gateway(Some(why));
+            None
+        }
+    };
     listens(running.listening.address());
     runtime.block_on(shutdown_requested(Arc::clone(&orphaned.told)));
     drop(gateway);
@@ -77,6 +99,11 @@ pub fn run(program: &'static Program, options: &KernelOptions) -> Result<(), Sta
     runtime.shutdown_background();
     logger::flush();
     Ok(())
+}
+
+fn is_member(options: &KernelOptions) -> bool {
+    let owner = options.data.as_deref().map(Folder::owner);
+    matches!(owner, Some(Ok(Some((_, JoinState::Member(_))))))
 }
 
 /// Raises the limit on open files to the hard limit, because every log and connection needs a file

@@ -399,7 +399,7 @@ fn driver(
         clock,
         dialer: OnceLock::new(),
         known: Arc::new(Mutex::new(known(peers))),
-        gateway_metrics: OnceLock::new(),
+        report: OnceLock::new(),
         me: options.me,
         access,
         logger: Arc::new(logger(options, &ending)),

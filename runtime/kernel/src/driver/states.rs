@@ -85,6 +85,7 @@ impl Driver {
             status.disk = driver.disk_space();
             status.initial_hosts.clone_from(&driver.initial_hosts);
             status.main = driver.main_status();
+            status.process = driver.report.get().and_then(|it| it.process.lock().clone());
             let client = {
                 let core = driver.core.lock();
                 status.carriers = core.carriers.chosen();
@@ -92,7 +93,7 @@ impl Driver {
             };
             if let Some(client) = client {
                 if client.peer().version < MEMORY_VERSION {
-                    (status.memory, status.health) = (None, None);
+                    (status.memory, status.health, status.process) = (None, None, None);
                 }
                 send_client(&client, &ToClient::Status(status));
             }

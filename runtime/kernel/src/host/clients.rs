@@ -13,7 +13,7 @@ use crate::host::redirect::Asked;
 use crate::monitoring::metrics::Metrics;
 use crate::replica::{AbandonTarget, ClientId, ReadCounts, Replica, SignedRequest, TurnCounts};
 use cmsl_base::clock::Time;
-use cmsl_base::identity::{KEYED_VERSION, PublicKey, Replication, ServerId};
+use cmsl_base::identity::{CAPTURE_VERSION, KEYED_VERSION, PublicKey, Replication, ServerId};
 use cmsl_base::sorted::{Sort, SortedMap};
 use cmsl_base::wire::Wire;
 use cmsl_client::call::Call;
@@ -382,7 +382,8 @@ impl Host {
             stores: self.store_reports(),
             memory: Some(self.memory_status()),
             health: Some(self.health()),
-            // The driver fills in these four fields.
+            // The driver fills in these five fields.
+            process: None,
             initial_hosts: Vec::new(),
             main: None,
             disk: None,
@@ -457,6 +458,8 @@ impl Host {
             clients: self.clients.ids().len(),
             damaged: self.incidents.unrepaired(),
             memory: self.memory_status(),
+            backed_up: (self.byzantine.is_none() && self.cluster_version() >= CAPTURE_VERSION)
+                .then(|| self.shared().committed.backed_up),
             replicas: self.list_replicas(),
         }
     }

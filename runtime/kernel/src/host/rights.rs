@@ -96,9 +96,12 @@ impl Host {
                 ]
                 .contains(&call.method())
             }),
-            (Rights::Reads, ServerId::DIRECTORY) => {
-                asked().is_none_or(|call| matches!(call, DirectoryCall::Find { .. }))
-            }
+            (Rights::Reads, ServerId::DIRECTORY) => asked().is_none_or(|call| {
+                matches!(
+                    call,
+                    DirectoryCall::Find { .. } | DirectoryCall::BackedUp(_)
+                )
+            }),
             (Rights::Reads, _) => self.may_read(server, call),
             (Rights::Joins(own), ServerId::DIRECTORY) => {
                 matches!(asked(), Some(DirectoryCall::Join { host, .. }) if host == own)

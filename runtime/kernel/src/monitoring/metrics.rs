@@ -25,6 +25,8 @@ pub struct Metrics {
     /// Number of replicas that have been stopped or wait for a repair.
     pub damaged: usize,
     pub memory: MemoryStatus,
+    /// The time of the latest backup in seconds since 1970, if the cluster records it.
+    pub backed_up: Option<u64>,
     /// The replicas on this host.
     pub replicas: Vec<ListedReplica>,
 }
@@ -99,7 +101,19 @@ type Gauge = (
     fn(&ListedReplica) -> Option<u64>,
 );
 
-const GAUGES: [Gauge; 25] = [
+const GAUGES: [Gauge; 27] = [
+    (
+        "cmsl_available",
+        "gauge",
+        "1 if this replica takes calls and reaches a quorum, otherwise 0.",
+        |listed| Some(u64::from(listed.replica.leads && listed.replica.has_quorum)),
+    ),
+    (
+        "cmsl_server_calls_total",
+        "counter",
+        "Calls that this replica has answered.",
+        |listed| Some(listed.health.calls),
+    ),
     (
         "cmsl_commands_total",
         "counter",
@@ -430,6 +444,26 @@ impl Metrics {
         let help = "Time from the arrival of a call at this host until its response.";
         histogram(&mut text, "cmsl_call_seconds", help, calls);
         self.render_memory(&mut text);
+        if let Some(time) = self.backed_up {
+            let name = "cmsl_last_backup_timestamp_seconds";
+            head(
+                &mut text,
+                name,
+                "gauge",
+                "Time at which the latest backup began, or 0 if there has been none.",
+            );
+            let _ = writeln!(text, "{name} {time}");
+        }
+        let name = "cmsl_server_call_seconds_total";
+        head(
+            &mut text,
+            name,
+            "counter",
+            "Sum of the times from the arrival of calls at this replica to their replies.",
+        );
+        self.samples(&mut text, name, &|listed| {
+            Some(listed.health.call_time.as_secs_f64())
+        });
         for gauge in &GAUGES {
             self.servers(&mut text, gauge);
         }
@@ -521,11 +555,11 @@ impl Metrics {
         self.samples(text, name, value);
     }
 
-    fn samples(
+    fn samples<T: std::fmt::Display>(
         &self,
         text: &mut String,
         name: &str,
-        value: &dyn Fn(&ListedReplica) -> Option<u64>,
+        value: &dyn Fn(&ListedReplica) -> Option<T>,
     ) {
         for listed in &self.replicas {
             let Some(value) = value(listed) else { continue };
@@ -602,6 +636,7 @@ mod tests {
             turns: None,
         };
         let figures = Metrics {
+            backed_up: None,
             program: "96d9",
             counters,
             writes: WriteTimes::default(),

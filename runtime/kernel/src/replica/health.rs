@@ -106,6 +106,7 @@ impl Replica {
     pub(crate) fn health(&self, clock: Time) -> Health {
         let mut health = Health::default();
         health.deadlocks = self.alarms.deadlocks;
+        (health.calls, health.call_time) = self.requests.answered;
         health.is_promoted = self.entry.protocol.is_promoted();
         (health.partition, health.keys) = (self.entry.partition_status(), self.attendant.keys);
         health.woken_call = self.watched.activity.woken_call();

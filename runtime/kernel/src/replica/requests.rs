@@ -61,6 +61,8 @@ pub(super) struct Requests {
     /// server calls others.
     nested: SortedMap<RequestId, bool>,
     pub cancellations: Cancellations,
+    /// The number of requests that have been answered other than by a redirection, and the time that they took.
+    pub answered: (u64, Duration),
     /// The requests of other servers that have found no room during the execution `turned_away_by`. They
     /// cannot run before it ends either, so they can be part of a deadlock. They are limited for each client and
     /// session, because many callers may share a connection.
@@ -464,6 +466,10 @@ impl Replica {
         self.attendant.note_reply(to, &message, cx.now);
         let took = cx.now.since(since);
         cx.counters.calls.note(took, cx.now);
+        if !matches!(message, ToClient::Redirect { .. }) {
+            let (count, time) = self.requests.answered;
+            self.requests.answered = (count + 1, time.saturating_add(took));
+        }
         self.log_call(id, cx, |server| {
             let milliseconds = took.as_secs_f64() * 1000.0;
             format!("{server} responded after {milliseconds:.1} ms")

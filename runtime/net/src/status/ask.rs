@@ -90,6 +90,20 @@ pub fn ask_with(addresses: &[SocketAddr], access: &Access) -> Result<ClusterStat
     Ok(ClusterStatus::merge(&reports))
 }
 
+/// Returns the report of one host, without contacting the others.
+#[cfg(feature = "host")]
+#[doc(hidden)]
+pub fn ask_one(
+    endpoint: &Endpoint,
+    access: &Access,
+    timeout: Duration,
+) -> Result<HostStatus, Closed> {
+    question(
+        BlockingConnection::open(endpoint, &identity(), access, timeout)?,
+        timeout,
+    )
+}
+
 /// Queries the hosts of a Byzantine cluster, each of which must prove its key.
 fn ask_pinned(hosts: &[ConfiguredHost], access: &Access) -> Vec<Result<HostStatus, String>> {
     let access = access.clone();
@@ -97,7 +111,7 @@ fn ask_pinned(hosts: &[ConfiguredHost], access: &Access) -> Vec<Result<HostStatu
     let answers = gather(hosts, &[], is_host, move |host, connected| {
         let talk = BlockingConnection::open_pinned(host, &identity(), &access, TIMEOUT)?;
         connected();
-        question(talk)
+        question(talk, TIMEOUT)
     });
     let answers = answers.into_iter();
     answers
@@ -161,7 +175,7 @@ fn ask_each(
     gather(&endpoints, earlier, is_host, move |endpoint, connected| {
         let talk = BlockingConnection::open(endpoint, &identity(), &access, TIMEOUT)?;
         connected();
-        question(talk)
+        question(talk, TIMEOUT)
     })
 }
 
@@ -173,7 +187,7 @@ fn identity() -> Identity {
     Identity::outside(Role::Status, "status")
 }
 
-fn question(mut talk: BlockingConnection) -> Answer {
+fn question(mut talk: BlockingConnection, timeout: Duration) -> Answer {
     let garbage = || Closed::Garbage("the peer is not a CMSL kernel".to_owned());
     if talk.peer.identity.role != Role::Kernel {
         return Err(garbage());
@@ -181,7 +195,7 @@ fn question(mut talk: BlockingConnection) -> Answer {
     let question = frame_with(FROM_CLIENT, |to| to.u8(HostStatus::QUERY_TAG))
         .map_err(|error| Closed::Garbage(error.to_string()))?;
     talk.send(&question)?;
-    let deadline = Instant::now() + TIMEOUT;
+    let deadline = Instant::now() + timeout;
     loop {
         let frame = talk.next(deadline)?;
         if frame.kind != TO_CLIENT {

@@ -56,6 +56,10 @@ pub struct Health {
     pub needs_migration: bool,
     /// The reason why the migration has failed.
     pub migration_failure: Option<String>,
+    /// The number of calls that the replica has answered since it started.
+    pub calls: u64,
+    /// The sum of the times from their arrival to their replies.
+    pub call_time: Duration,
 }
 
 impl Health {
@@ -68,7 +72,7 @@ impl Health {
     }
 }
 
-wire_struct!(Health, 10, { timer_failures as Varint, suspended_timers as Varint, timer_problems, deadlocks as Varint, woken_call, is_state_lost, called, is_cancelling, uncancellable_callers, may_have_finished, is_promoted, partition, keys as Varint, open_blocks as Varint, prepared_blocks as Varint, overdue_homes, is_fenced, needs_migration, migration_failure });
+wire_struct!(Health, 10, { timer_failures as Varint, suspended_timers as Varint, timer_problems, deadlocks as Varint, woken_call, is_state_lost, called, is_cancelling, uncancellable_callers, may_have_finished, is_promoted, partition, keys as Varint, open_blocks as Varint, prepared_blocks as Varint, overdue_homes, is_fenced, needs_migration, migration_failure, calls as Varint, call_time });
 
 impl ClusterStatus {
     /// Whether this is a plain server in a Byzantine cluster. It runs on one host, which is trusted with it.

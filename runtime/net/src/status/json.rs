@@ -2,8 +2,8 @@
 //! appeared in a release are never removed or reordered.
 
 use super::{
-    Availability, ClusterStatus, DiskSpace, MainStatus, MemorySpace, ReplicaStatus, Running,
-    ServerView, WriteTimes, hex,
+    Availability, ClusterStatus, DiskSpace, HostView, MainStatus, MemorySpace, ReplicaStatus,
+    Running, ServerView, WriteTimes, hex,
 };
 use crate::transport::Carrier;
 use cmsl_base::identity::{HostId, HostInfo};
@@ -78,6 +78,10 @@ impl ClusterStatus {
                 answer.map(|it| u32::from(it.versions.supported)).into(),
             ),
             ("memory", memory.map(MemorySpace::to_json).into()),
+            (
+                "gateway_failure",
+                answer.and_then(HostView::gateway_failure).into(),
+            ),
         ])
     }
 
@@ -192,6 +196,11 @@ impl ClusterStatus {
             ("open_blocks", health.open_blocks.into()),
             ("prepared_blocks", health.prepared_blocks.into()),
             ("deadlocks", health.deadlocks.into()),
+            ("calls", health.calls.into()),
+            (
+                "call_seconds",
+                Json::fixed(health.call_time.as_secs_f64(), 6),
+            ),
         ])
     }
 

@@ -67,6 +67,7 @@ impl ClusterStatus {
                 cluster: report.cluster,
                 initial_hosts: report.initial_hosts.clone(),
                 main: report.main.clone(),
+                process: report.process.clone(),
                 versions: report.versions,
                 stores: report
                     .stores

@@ -175,6 +175,11 @@ fn up(status: &ClusterStatus, answer: &HostView) -> String {
             .as_ref()
             .and_then(|it| Some(it.space?.to_text())),
     );
+    text.extend(
+        answer
+            .gateway_failure()
+            .map(|why| format!(", gateway down: {why}")),
+    );
     text
 }
 
@@ -470,6 +475,7 @@ mod tests {
             main: None,
             memory: None,
             health: None,
+            process: None,
             byzantine: None,
             stores: Vec::new(),
             me,

@@ -120,6 +120,11 @@ fn printable(mut report: HostStatus) -> HostStatus {
             .chain(reason)
             .chain(&mut replica.stands_still_until)
     });
+    // A Byzantine cluster has no gateway.
+    report
+        .process
+        .iter_mut()
+        .for_each(|it| it.gateway_failure = None);
     let of_host = [&mut report.program, &mut report.version]
         .into_iter()
         .chain(&mut report.absence);

@@ -1,8 +1,8 @@
 //! The wire encoding of a host's report.
 
 use super::{
-    AuditStatus, ClockStatus, DiskSpace, HostStatus, MainStatus, ReplicaStatus, RequestIds,
-    Running, ServerStatus, Unreadable, Versions, WriteTimes,
+    AuditStatus, ClockStatus, DiskSpace, HostStatus, MainStatus, ProcessStatus, ReplicaStatus,
+    RequestIds, Running, ServerStatus, Unreadable, Versions, WriteTimes,
 };
 use cmsl_base::identity::{Reads, Replication};
 use cmsl_base::wire::{Reader, Wire, WireError, Writer};
@@ -64,6 +64,7 @@ wire_struct!(HostStatus, 32, {
     me, absence, program, version, writes, clock, disk, hosts, servers, replicas, carriers,
     byzantine, cluster, initial_hosts, main, versions, stores,
     // The report of cluster version 3 ends here.
-    memory as Trailing, health as Trailing,
+    memory as Trailing, health as Trailing, process as Trailing,
 });
+wire_struct!(ProcessStatus, 9, { incarnation, gateway_failure });
 wire_struct!(ClockStatus, 10, { difference, skew, is_synchronised });

@@ -88,7 +88,7 @@ pub(super) fn serve(
         call.arguments::<(Text,)>(cx)
             .map(|(name,)| name.to_string())
     };
-    let decide = |command| map.decide(&command, now, environment.seed);
+    let decide = |command| map.decide(&command, now, environment.seed, environment.format_version);
     let (updates, reply) = match call.number {
         CREATE => decide(Command::Create(name()?)),
         OPEN => decide(Command::FindOrCreate(name()?)),

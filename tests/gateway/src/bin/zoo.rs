@@ -2,7 +2,8 @@
 //!
 //! - `openapi`, which prints the document.
 //! - `load CLUSTER SECONDS`, which makes deposits with 64 Rust clients, and prints their rate.
-//! - `mount HTTP LISTEN DATA [OPERATOR]`, which runs a host alone, and serves its gateway under `/api`.
+//! - `mount HTTP LISTEN DATA [OPERATOR]`, which runs a host alone, and serves its gateway under `/api/TENANT`
+//!   and `/TENANT/v2`.
 //!   With the key of an operator, the host belongs to a Byzantine cluster.
 
 use gateway_tests::zoo;
@@ -21,7 +22,10 @@ async fn mount(
     if operator.is_none() {
         zoo::AccountClient::find_or_create(&node, "main").await?;
     }
-    let router = axum::Router::new().nest("/api", zoo::gateway(&node));
+    let gateway = zoo::gateway(&node);
+    let router = axum::Router::new()
+        .nest("/api/{tenant}", gateway.clone())
+        .nest_service("/{tenant}/v2", gateway);
     let listener = tokio::net::TcpListener::bind(http).await?;
     println!("listening {http}");
     Ok(axum::serve(listener, router).await?)

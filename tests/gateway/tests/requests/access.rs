@@ -25,6 +25,20 @@ fn only_anonymous_methods_and_static_pages_need_no_token() {
             .says(401, "unauthorized", "unknown");
     }
     assert_eq!(without("panel/main/title").result(), "");
+    let login = |path| {
+        zoo.get(path)
+            .header("Authorization", "Basic dXNlcjpwYXNz")
+            .repeat()
+    };
+    assert_eq!(login("panel/main/title").result(), "");
+    login(BALANCE).says(401, "unauthorized", "Authorization: Bearer");
+    assert_eq!(
+        zoo.get("")
+            .header("User-Agent", "GoogleHC/1.0")
+            .repeat()
+            .body,
+        b"ready\n"
+    );
     zoo.get("panel/main/title")
         .token("wrong")
         .repeat()
@@ -178,7 +192,13 @@ fn only_listed_sites_get_cors_headers() {
     ] {
         let preflight = zoo
             .at(0, &format!("OPTIONS /{BALANCE}"))
-            .without("Authorization");
+            .without("Authorization")
+            .header("Access-Control-Request-Headers", "traceparent");
+        let allowed = preflight.clone().header("Origin", origin).send();
+        assert_eq!(
+            allowed.header("access-control-allow-headers"),
+            Some("traceparent")
+        );
         for request in [
             preflight.header("Access-Control-Request-Method", "POST"),
             zoo.get("no/such/method"),
@@ -189,5 +209,42 @@ fn only_listed_sites_get_cors_headers() {
                 is_listed.then_some(origin)
             );
         }
+    }
+}
+
+#[test]
+fn pattern_that_matches_nothing_gets_a_warning() {
+    let zoo = Zoo::start();
+    for (place, (pattern, expected)) in [
+        ("*", ""),
+        ("status", ""),
+        ("farm::a*/main/dep*", ""),
+        ("farm::account/later*/*", ""),
+        ("blobs/files/a/b*", ""),
+        ("/farm::transfer", ""),
+        ("/transfer", "no atomic function `transfer`"),
+        ("farm::acount/*", "no class `farm::acount`"),
+        (
+            "farm::account/main/depost",
+            "no exposed method matches `depost`",
+        ),
+        ("farm::account/eu/berlin/*", "only `*` matches a `/`"),
+        ("farm::account/mian/*", "named `mian`"),
+        ("blobs/fiels/*", "named `fiels`"),
+    ]
+    .into_iter()
+    .enumerate()
+    {
+        let output = zoo.try_operate(&format!("token t{place} --allow {pattern}"));
+        let said = String::from_utf8(output.stderr).unwrap();
+        assert!(
+            output.status.success() && said.contains(expected),
+            "{pattern}: {said}"
+        );
+        assert_eq!(
+            said.contains("matches nothing"),
+            !expected.is_empty(),
+            "{said}"
+        );
     }
 }

@@ -53,7 +53,7 @@ fn blob_is_read_whole_or_in_ranges_after_a_host_has_failed() {
     assert_eq!(beyond.header("content-range"), Some("bytes */9000001"));
     let head = zoo
         .at(0, "HEAD /blobs/files/a/%C3%BC.html")
-        .header("Range", "bytes=0-1,5-6")
+        .header("Range", "bytes=0-1")
         .send();
     assert_eq!(
         (head.status, head.header("content-length"), head.body.len()),
@@ -69,8 +69,7 @@ fn incomplete_upload_leaves_the_old_blob() {
     assert_eq!(put.clone().body("old").repeat().status, 204);
     for (name, value) in [
         ("Content-Range", "bytes 1-3/4"),
-        ("If-None-Match", "*"),
-        ("If-Match", "\"x\""),
+        ("If-Unmodified-Since", "Thu, 31 Jan 2030 08:30:00 GMT"),
     ] {
         for write in [put.clone().body("new"), zoo.at(0, "DELETE /blobs/files/b")] {
             write

@@ -152,3 +152,29 @@ fn only_a_page_of_a_listed_site_can_call() {
         assert_eq!(browser.value(&call), expected);
     }
 }
+
+#[test]
+#[ignore = "needs Chromium"]
+fn status_page_finds_the_busiest_of_3000_servers() {
+    let (zoo, browser) = (Zoo::with([ZOO; 3], "many"), Browser::start());
+    let start = std::time::Instant::now();
+    let bytes = zoo.get("status.json").repeat().body.len();
+    println!("status.json: {bytes} bytes in {:?}", start.elapsed());
+    browser.post(
+        "/url",
+        &json!({"url": format!("http://{}/status#token={}", zoo.gateways[0], zoo.token)}),
+    );
+    browser.sees("#shown", "200 of 3,0");
+    browser.sees("#summary", "healthy");
+    browser.press("#order", "Busiest");
+    cmsl_harness::until("the busy server to come first", || {
+        (0..20).for_each(|_| drop(zoo.get("farm::account/a2718/balance").send()));
+        let first = browser.text("#servers tbody tr");
+        (first.contains("a2718") && first.contains(" ms")).then_some(())
+    });
+    browser.screenshot("status-many");
+    let time = "(() => { const start = performance.now(); filter.oninput(); document.body.offsetHeight; return performance.now() - start; })()";
+    println!("filtering and drawing: {} ms", browser.value(time));
+    browser.press("#filter", "a1234");
+    browser.sees("#shown", "1 of 3,0");
+}

@@ -142,6 +142,13 @@ fn body_that_stalls_is_refused() {
             .header("Content-Length", 2)
             .start()
     });
+    let keyed = zoo
+        .post("farm::account/main/deposit", "{")
+        .header("Content-Length", 2)
+        .key(1)
+        .start();
+    // An earlier attempt with the key may have run, so the status must not be final.
+    Response::read(keyed).says(503, "unavailable", "30 s");
     for stream in stalled {
         Response::read(stream).says(408, "request_timeout", "30 s");
     }

@@ -47,7 +47,7 @@ fn rust_service_nests_the_router() {
             .output()
             .unwrap(),
     );
-    let deposit = Request::new(address, "POST /api/farm::account/main/deposit")
+    let deposit = Request::new(address, "POST /api/t/farm::account/main/deposit")
         .token(&token)
         .json(json!({"amount": 2}))
         .key(1);
@@ -56,13 +56,15 @@ fn rust_service_nests_the_router() {
         ["2", "2"]
     );
     assert_eq!(
-        Request::new(address, "GET /api/status.json")
+        Request::new(address, "GET /api/t/status.json")
             .token(&token)
             .send()
             .result()["host"],
         "alone"
     );
-    Request::new(address, "GET /api/docs")
+    let balance = Request::new(address, "GET /t/v2/farm::account/main/balance");
+    assert_eq!(balance.token(&token).send().result(), "2");
+    Request::new(address, "GET /api/t/docs")
         .repeat()
         .says(404, "not_found", "`docs`");
 }
@@ -90,7 +92,7 @@ fn byzantine_cluster_refuses_the_gateway() {
         "a Byzantine cluster has no gateway",
     );
     let (_service, address) = mounted(folder.path(), Some(operator));
-    Request::new(address, "GET /api/panel/main/title")
+    Request::new(address, "GET /api/t/panel/main/title")
         .send()
         .says(501, "byzantine_cluster", "replies of several");
 }
@@ -159,8 +161,9 @@ fn certificate_is_replaced_without_a_restart() {
             .unwrap()
     };
     for (name, key) in [
-        ("old", "rsa:2048"),
-        ("new", "ec -pkeyopt ec_paramgen_curve:P-256"),
+        ("old", "rsa:2048 -days 10"),
+        ("p521", "ec -pkeyopt ec_paramgen_curve:P-521"),
+        ("new", "ec -pkeyopt ec_paramgen_curve:P-256 -days 20000"),
     ] {
         let subject = "-subj /CN=test -addext subjectAltName=IP:127.0.0.1";
         succeeded(run(&format!(
@@ -179,7 +182,13 @@ fn certificate_is_replaced_without_a_restart() {
         "--gateway-key",
         "tls.key",
     ]);
-    hosts.spawn(0, command.current_dir(&folder));
+    let metrics = free_addresses(1)[0];
+    hosts.spawn(
+        0,
+        command
+            .arg(format!("--metrics={metrics}"))
+            .current_dir(&folder),
+    );
     let trusts = |name: &str| {
         run(&format!(
             "curl -sf --cacert {name}.crt https://{address}/ready"
@@ -194,6 +203,43 @@ fn certificate_is_replaced_without_a_restart() {
     install("new.crt", "tls.crt");
     hosts.wait_for_log("keeping the previous certificate");
     assert!(trusts("old") && !trusts("new"));
+    install("p521.key", "tls.key");
+    hosts.wait_for_log("the key is not supported");
+    let days_left = || {
+        let metrics = String::from_utf8(Request::new(metrics, "GET /metrics").send().body).unwrap();
+        let expiry = metrics
+            .lines()
+            .find_map(|it| it.strip_prefix("cmsl_gateway_certificate_expiry_timestamp_seconds "));
+        let now = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs();
+        (expiry.unwrap().parse::<u64>().unwrap() - now + 3600) / 86_400
+    };
+    assert_eq!(days_left(), 10);
     install("new.key", "tls.key");
     until("the new certificate", || trusts("new").then_some(()));
+    // From 2050 on, certificates have another form of time.
+    assert_eq!(days_left(), 20_000);
+    succeeded(run(&format!(
+        "curl -sSf --tls-max 1.2 --cacert new.crt https://{address}/ready"
+    )));
+    run(&format!("curl -s --cacert old.crt https://{address}/ready"));
+    hosts.wait_for_log("the TLS handshake with");
+}
+
+#[test]
+fn idle_connection_is_closed_after_the_chosen_time() {
+    let (mut hosts, address) = (Hosts::new(1), free_addresses(1)[0]);
+    let mut command = hosts.command(0, Path::new(ZOO));
+    hosts.spawn(
+        0,
+        command.args(["--gateway", &address.to_string(), "--gateway-idle", "1"]),
+    );
+    hosts.wait_until_listening(0);
+    // Reading waits for the end of the connection, for less than the default time.
+    assert_eq!(
+        Request::new(address, "GET /page.css")
+            .without("Connection")
+            .send()
+            .status,
+        200
+    );
 }

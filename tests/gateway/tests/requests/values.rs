@@ -167,7 +167,7 @@ fn invalid_arguments_are_refused_with_a_pointer() {
         ["of_shapes", [{"@class": "team"}], "/0/@class", "\"circle\""],
         ["of_shapes", [{"radius": 1}], "/0/radius", "unknown member"],
         ["of_team", {"players": [{"plays_for": {}}]}, "/players/0/plays_for", "inverse"],
-        ["of_booking", {}, "", "\"seats\" is missing"],
+        ["of_booking", {}, "", "\"code\" is missing"],
         ["of_team", {"@ref": ""}, "/@ref", "unknown member"],
         ["of_server", {"name": "nobody"}, "", "no farm::account is named"],
         ["of_blob", {"store": "files", "name": "none"}, "", "has no blob"],
@@ -347,5 +347,33 @@ fn malformed_and_long_texts_are_answered_for_every_type() {
                 assert!([200, 400].contains(&status), "{name}: {status}");
             }
         }
+    }
+}
+
+#[test]
+fn constant_initial_values_fill_gaps_and_decimals_may_have_exponents() {
+    let zoo = Zoo::start();
+    let echo = |value| {
+        zoo.post("echo/main/of_booking", json!({"value": value}))
+            .repeat()
+    };
+    assert_eq!(
+        echo(json!({"code": "c"})).result(),
+        json!({"seats": 1, "price": "-1.50", "ranks": ["high"], "note": "", "code": "c"})
+    );
+    for (given, expected) in [
+        ("0E-8", "0.00000000"),
+        ("1E+3", "1000"),
+        ("-1.25e1", "-12.5"),
+        ("1.25e2", "125"),
+        ("12e-3", "0.012"),
+    ] {
+        assert_eq!(
+            echo(json!({"code": "c", "price": given})).result()["price"],
+            expected
+        );
+    }
+    for wrong in ["1e29", "1e-29", "1e", "e1", "1e1e1", "1e999999999999"] {
+        echo(json!({"code": "c", "price": wrong})).problem(400, "bad_arguments");
     }
 }

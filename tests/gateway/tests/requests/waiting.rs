@@ -113,3 +113,22 @@ fn full_queue_leaves_the_key_unused_unless_the_call_was_nested() {
     assert_eq!(next(&zoo, 0, "next").repeat().result(), "first");
     assert_eq!(put_alone(67).repeat().result(), json!(null));
 }
+
+#[test]
+fn call_stops_waiting_when_its_token_loses_the_right() {
+    let zoo = Zoo::start();
+    let _other = next(&zoo, 1, "other").start();
+    for (name, changes, status) in [
+        ("a", &["remove a"][..], 401),
+        ("b", &["token b", "token b --retire"], 401),
+        ("c", &["token c --allow echo/*"], 403),
+        ("d", &["token d --allow * --read-only"], 403),
+    ] {
+        let token = zoo.operate(&format!("token {name} --allow farm::inbox/*"));
+        let waiting = next(&zoo, 1, "k").token(&token).start();
+        zoo.await_waiting_calls(2);
+        changes.iter().for_each(|words| drop(zoo.operate(words)));
+        assert_eq!(Response::read(waiting).status, status, "{changes:?}");
+        zoo.await_waiting_calls(1);
+    }
+}

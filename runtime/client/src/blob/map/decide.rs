@@ -1,11 +1,12 @@
 //! Decides the effect of a command. Only the leader does this.
 
+use super::query::tag_of;
 use super::{Blob, Counters, Epoch, Map, Owner, Update};
 use crate::blob::{
     Change, Command, Commit, Failure, Fragment, Id, Name, Reply, SizeChange, StripeKey,
 };
 use cmsl_base::clock::Time;
-use cmsl_base::identity::HostId;
+use cmsl_base::identity::{BLOB_TAG_VERSION, HostId};
 use cmsl_base::sorted::SortedMap;
 
 /// Maximum size of a map, by the estimate of `Map::size`. It keeps snapshots short.
@@ -43,9 +44,16 @@ pub fn check_name(name: &str) -> Result<(), Failure> {
 
 impl Map {
     /// Returns the updates and the reply. `random` provides the number of a new epoch. A counter would not do,
-    /// because it would go back when the store is restored, and names of fragments would be used again.
+    /// because it would go back when the store is restored, and names of fragments would be used again. `version`
+    /// is the cluster version whose formats the updates may have.
     #[must_use]
-    pub fn decide(&self, command: &Command, now: Time, random: u64) -> (Vec<Update>, Reply) {
+    pub fn decide(
+        &self,
+        command: &Command,
+        now: Time,
+        random: u64,
+        version: u16,
+    ) -> (Vec<Update>, Reply) {
         let decided = match command {
             Command::Create(name) if self.names.contains_key(name) => {
                 Err(invalid(format!("a blob named \"{name}\" already exists")))
@@ -56,8 +64,20 @@ impl Map {
                     .map_err(Reply::Failed)
                     .and_then(|()| self.create(Owner::Name(name.clone()))),
             },
-            Command::Remove(name) => (self.find(name))
-                .and_then(|blob| self.done(vec![Update::Blob(blob, None), self.sweep()])),
+            Command::Remove(name) => self.remove(name),
+            Command::Conditional {
+                name,
+                condition,
+                draft,
+            } => {
+                let tag = self.names.get(name).and_then(|it| self.tag(*it).ok());
+                match draft {
+                    Some(_) if !condition.holds(tag) => Err(Reply::Conflict),
+                    Some(draft) => self.rename(*draft, name),
+                    None if tag.is_some() && !condition.holds(tag) => Err(Reply::Conflict),
+                    None => self.remove(name),
+                }
+            }
             Command::Rename { from, to } => self.find(from).and_then(|it| self.rename(it, to)),
             Command::Publish { blob, name } => self.rename(*blob, name),
             Command::OpenEpoch { is_pin } => self.open_epoch(*is_pin, now, random),
@@ -73,7 +93,7 @@ impl Map {
             Command::Draft(epoch) => {
                 (self.renew(*epoch, now)).and_then(|_| self.create(Owner::Epoch(*epoch)))
             }
-            Command::Commit(commit) => self.commit(commit, now),
+            Command::Commit(commit) => self.commit(commit, now, version),
             Command::Expire => self.done(self.expire(now)),
             Command::Damaged(host, names) => self.done(self.mark_damaged(*host, names)),
             Command::Drain(host) if self.draining.contains(host) => self.done(Vec::new()),
@@ -121,19 +141,30 @@ impl Map {
                 last_blob,
                 ..self.counters
             }),
-            Update::Blob(last_blob, Some(Blob { owner, size: 0 })),
+            Update::Blob(
+                last_blob,
+                Some(Blob {
+                    owner,
+                    size: 0,
+                    tag: None,
+                }),
+            ),
         ];
         Ok((updates, Reply::Number(last_blob)))
     }
 
+    fn remove(&self, name: &str) -> Decided {
+        self.done(vec![Update::Blob(self.find(name)?, None), self.sweep()])
+    }
+
     fn rename(&self, number: u64, name: &str) -> Decided {
         check_name(name).map_err(Reply::Failed)?;
-        let (owner, size) = (Owner::Name(name.to_owned()), self.blob(number)?.size);
+        let (owner, &Blob { size, tag, .. }) = (Owner::Name(name.to_owned()), self.blob(number)?);
         let mut updates = Vec::new();
         if let Some(other) = self.names.get(name).filter(|other| **other != number) {
             updates.extend([Update::Blob(*other, None), self.sweep()]);
         }
-        updates.push(Update::Blob(number, Some(Blob { owner, size })));
+        updates.push(Update::Blob(number, Some(Blob { owner, size, tag })));
         self.done(updates)
     }
 
@@ -179,7 +210,7 @@ impl Map {
         updates
     }
 
-    fn commit(&self, commit: &Commit, now: Time) -> Decided {
+    fn commit(&self, commit: &Commit, now: Time, version: u16) -> Decided {
         let blob = self.blob(commit.blob)?;
         let mut updates = vec![self.renew(commit.id.epoch, now)?];
         let size = match commit.size {
@@ -188,9 +219,17 @@ impl Map {
             SizeChange::Exactly { from, to } if from == blob.size => to,
             SizeChange::Exactly { .. } => return Err(Reply::Conflict),
         };
-        if size != blob.size {
+        // A new leader may not know yet that its predecessor had the later version.
+        let has_tags = version >= BLOB_TAG_VERSION || blob.tag.is_some();
+        let tag = match commit.size {
+            SizeChange::None => blob.tag,
+            SizeChange::AtLeast(_) | SizeChange::Exactly { .. } => {
+                has_tags.then(|| tag_of([commit.id]))
+            }
+        };
+        if (size, tag) != (blob.size, blob.tag) {
             let owner = blob.owner.clone();
-            updates.push(Update::Blob(commit.blob, Some(Blob { owner, size })));
+            updates.push(Update::Blob(commit.blob, Some(Blob { owner, size, tag })));
         }
         for change in &commit.changes {
             updates.extend(self.change(commit, change, size)?);

@@ -1,15 +1,26 @@
 //! Answers queries about the map.
 
 use super::{Blob, Map, Owner};
-use crate::blob::{CALL_BYTES_MAX, Failure, Page, Query, Reply, Start, StripeKey, View};
+use crate::blob::{CALL_BYTES_MAX, Failure, Id, Page, Query, Reply, Start, StripeKey, Tag, View};
 use cmsl_base::clock::Time;
 use cmsl_base::identity::HostId;
+use cmsl_base::wire::Wire;
 use std::ops::Bound;
 
 /// Number of entries that one page covers.
 const PAGE_STRIPES: usize = 1024;
 /// Maximum number of blobs in one listing.
 const LISTING_MAX: usize = 1000;
+
+/// Hashes values that identify the content of a blob.
+pub(super) fn tag_of(values: impl IntoIterator<Item = impl Wire>) -> Tag {
+    let (mut hasher, mut tag) = (blake3::Hasher::new(), [0; 8]);
+    for value in values {
+        hasher.update(&value.to_bytes());
+    }
+    hasher.finalize_xof().fill(&mut tag);
+    Tag::from_le_bytes(tag)
+}
 
 impl Map {
     #[must_use]
@@ -41,6 +52,7 @@ impl Map {
                         Blob {
                             owner: Owner::Name(name),
                             size,
+                            ..
                         } => Some((name.clone(), *size)),
                         Blob {
                             owner: Owner::Epoch(_),
@@ -50,6 +62,12 @@ impl Map {
                 });
                 Ok(Reply::Listing(named.collect()))
             }
+            Query::Tag(blob) => self.blob(*blob).and_then(|it| {
+                Ok(Reply::Tagged {
+                    size: it.size,
+                    tag: self.tag(*blob)?,
+                })
+            }),
             Query::Census => Ok(Reply::Census(
                 Box::new(self.census()),
                 !self.expire(now).is_empty(),
@@ -72,6 +90,22 @@ impl Map {
     pub(super) fn blob(&self, number: u64) -> Result<&Blob, Reply> {
         let missing = || Reply::Failed(Failure::Missing("the blob was removed".to_owned()));
         self.blobs.get(&number).ok_or_else(missing)
+    }
+
+    /// A blob without a recorded tag gets one from the stamps of its stripes, which a repair changes too.
+    pub(super) fn tag(&self, number: u64) -> Result<Tag, Reply> {
+        let blob = self.blob(number)?;
+        let key = |stripe| StripeKey {
+            blob: number,
+            stripe,
+        };
+        Ok(blob.tag.unwrap_or_else(|| {
+            let stamps = self
+                .stripes
+                .range(key(0)..=key(u64::MAX))
+                .map(|(key, entry)| (key.stripe, entry.stamp));
+            tag_of(stamps.chain([number, blob.size].map(|it| (it, Id::default()))))
+        }))
     }
 
     fn look(&self, blob: u64, start: Start, length: usize, epoch: u64) -> Result<Reply, Reply> {

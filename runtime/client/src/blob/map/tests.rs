@@ -1,8 +1,11 @@
 //! Tests of the map's rules that the simulation of whole clusters reaches rarely or not at all.
 
 use super::*;
-use crate::blob::{Change, Command, Commit, Failure, HostStates, Id, Query, Reply, SizeChange};
+use crate::blob::{
+    Change, Command, Commit, Condition, Failure, HostStates, Id, Query, Reply, SizeChange, Tags,
+};
 use cmsl_base::clock::Time;
+use cmsl_base::identity::{VERSION_MAX, VERSION_MIN};
 use std::time::Duration;
 
 const EPOCH: u64 = 7;
@@ -11,7 +14,12 @@ const DONE: Reply = Reply::Done { is_pinned: false };
 
 /// Runs a command at this second, and checks that a snapshot restores the resulting state.
 fn run_at(map: &mut Map, second: u64, command: &Command) -> Reply {
-    let (updates, reply) = map.decide(command, Time::ZERO + Duration::from_secs(second), EPOCH);
+    let (updates, reply) = map.decide(
+        command,
+        Time::ZERO + Duration::from_secs(second),
+        EPOCH,
+        VERSION_MAX,
+    );
     updates.into_iter().for_each(|update| map.apply(update));
     assert_eq!(Map::from_bytes(&map.to_bytes()).as_ref(), Ok(&*map));
     reply
@@ -105,11 +113,11 @@ fn a_full_map_refuses_new_stripes_until_a_blob_is_removed() {
     let mut map = sample();
     map.name_bytes += 48 << 20;
     for command in [write(1, 2, [0, 1, 2]), Command::Create("b".to_owned())] {
-        let (updates, reply) = map.decide(&command, Time::ZERO, 0);
+        let (updates, reply) = map.decide(&command, Time::ZERO, 0, VERSION_MAX);
         assert!(updates.is_empty() && matches!(reply, Reply::Failed(Failure::Exhausted(_))));
     }
     assert_eq!(
-        map.decide(&Command::Remove("a".to_owned()), Time::ZERO, 0)
+        map.decide(&Command::Remove("a".to_owned()), Time::ZERO, 0, VERSION_MAX)
             .1,
         DONE
     );
@@ -165,10 +173,108 @@ fn damaged_fragments_keep_their_host_and_are_retried_if_the_stripe_needs_them() 
 fn pins_are_limited_and_expire_after_the_clock_is_set_back() {
     let (mut map, pin) = (sample(), Command::OpenEpoch { is_pin: true });
     for number in 100..200 {
-        let (updates, _) = map.decide(&pin, Time::ZERO + Duration::from_secs(1000), number);
+        let (updates, _) = map.decide(
+            &pin,
+            Time::ZERO + Duration::from_secs(1000),
+            number,
+            VERSION_MAX,
+        );
         updates.into_iter().for_each(|update| map.apply(update));
     }
     assert_eq!(map.pins, 64);
     run(&mut map, &Command::Expire);
     assert!(map.pins == 0 && map.is_open(EPOCH));
+}
+
+#[test]
+fn tag_changes_with_every_write_in_any_cluster_version_but_not_with_a_repair() {
+    let mut map = Map::new(Layout::new(2, 1));
+    run(&mut map, &Command::Create("a".to_owned()));
+    run(&mut map, &Command::OpenEpoch { is_pin: false });
+    let mut seen = vec![map.tag(1).unwrap()];
+    let mut commit = |count, size, version| {
+        let (id, expected) = (
+            Id {
+                epoch: EPOCH,
+                count,
+            },
+            map.stripe(StripeKey { blob: 1, stripe: 0 }).entry.stamp,
+        );
+        let entry = Some(Entry {
+            stamp: id,
+            fragments: vec![Fragment::At(HostId(0), id); 3],
+        });
+        let changes = vec![Change {
+            stripe: 0,
+            expected,
+            entry,
+        }];
+        let command = Command::Commit(Commit {
+            blob: 1,
+            id,
+            changes,
+            size,
+        });
+        let (updates, reply) = map.decide(&command, Time::ZERO, 0, version);
+        assert_eq!(reply, DONE);
+        updates.into_iter().for_each(|update| map.apply(update));
+        assert_eq!(map.restored(HostId(0)).tag(1), map.tag(1));
+        (map.tag(1).unwrap(), map.blobs[&1].tag.is_some())
+    };
+    // The last write is that of a new leader which has not learnt of the later version.
+    for (count, version) in (1..).zip([
+        VERSION_MIN,
+        VERSION_MIN,
+        VERSION_MAX,
+        VERSION_MAX,
+        VERSION_MIN,
+    ]) {
+        let (tag, is_recorded) = commit(count, SizeChange::AtLeast(1), version);
+        assert!(
+            !seen.contains(&tag) && is_recorded == (count > 2),
+            "{count}"
+        );
+        seen.push(tag);
+    }
+    assert_eq!(
+        seen.last(),
+        Some(&commit(6, SizeChange::None, VERSION_MAX).0)
+    );
+}
+
+#[test]
+fn condition_is_checked_when_a_draft_is_published() {
+    let mut map = sample();
+    let (old, name) = (map.tag(1).unwrap(), "a".to_owned());
+    let condition = Condition {
+        among: Some(Tags::Listed(vec![old])),
+        not_among: None,
+    };
+    for (draft, expected) in [(2, DONE), (3, Reply::Conflict)] {
+        assert_eq!(run(&mut map, &Command::Draft(EPOCH)), Reply::Number(draft));
+        let (name, condition, draft) = (name.clone(), condition.clone(), Some(draft));
+        assert_eq!(
+            run(
+                &mut map,
+                &Command::Conditional {
+                    name,
+                    condition,
+                    draft
+                }
+            ),
+            expected
+        );
+    }
+    assert_eq!(
+        run(
+            &mut map,
+            &Command::Conditional {
+                name,
+                condition,
+                draft: None
+            }
+        ),
+        Reply::Conflict
+    );
+    assert_eq!(map.find("a"), Ok(2));
 }

@@ -56,7 +56,9 @@ impl Token {
     }
 }
 
-fn matches(pattern: &str, part: &str) -> bool {
+/// Whether a part of a pattern matches a part of a path.
+#[must_use]
+pub fn matches_part(pattern: &str, part: &str) -> bool {
     let prefix = pattern.strip_suffix('*');
     prefix.map_or(pattern == part, |prefix| part.starts_with(prefix))
 }
@@ -82,7 +84,8 @@ impl TokenRights {
         self.patterns.iter().any(|pattern| {
             // A class may have this name.
             (pattern != "status")
-                && (pattern.splitn(3, '/').zip(path)).all(|(pattern, part)| matches(pattern, part))
+                && (pattern.splitn(3, '/').zip(path))
+                    .all(|(pattern, part)| matches_part(pattern, part))
         })
     }
 

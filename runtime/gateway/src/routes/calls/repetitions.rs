@@ -47,6 +47,7 @@ impl Inquiry<'_> {
             request_id: Some(self.request_id),
             timeout: CALL_TIMEOUT,
             wait: Duration::from_secs(WAIT_SECONDS),
+            interruption: None,
             permit: Box::new(gateway.capacity.call(self.server, None).await?),
         };
         Ok(gateway.upstream.call(call).await?)

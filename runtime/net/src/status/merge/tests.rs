@@ -26,6 +26,7 @@ pub(in crate::status) fn report(me: u16, hears: &[u16], leads: bool) -> HostStat
         main: None,
         memory: None,
         health: None,
+        process: None,
         byzantine: None,
         stores: Vec::new(),
         me: HostId(me),

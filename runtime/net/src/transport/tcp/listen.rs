@@ -14,7 +14,7 @@ use super::link;
 use crate::transport::handshake::refusal;
 use crate::transport::{Closed, Handler, Introduction, Origin};
 
-const BACKLOG: i32 = 1024;
+const BACKLOG: i32 = 4096;
 /// Pause after a failed accept, which usually means that file descriptors have run out.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 

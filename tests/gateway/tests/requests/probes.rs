@@ -1,0 +1,141 @@
+//! A host whose gateway cannot start, and the checks of an orchestrator.
+
+use crate::hosts::{ZOO, Zoo, assert_refused, succeeded};
+use cmsl_harness::{Process, Signal, until};
+use std::net::TcpListener;
+use std::process::{Command, Output};
+
+fn command(zoo: &Zoo, host: usize, words: &str) -> Command {
+    let mut command = Command::new(ZOO);
+    command
+        .arg("kernel")
+        .args(words.split(' '))
+        .arg("--data")
+        .arg(zoo.hosts.data(host));
+    command
+}
+
+fn run(zoo: &Zoo, host: usize, words: &str) -> Output {
+    command(zoo, host, words).output().unwrap()
+}
+
+fn await_success(zoo: &Zoo, host: usize, words: &str) {
+    until(words, || {
+        run(zoo, host, words).status.success().then_some(())
+    });
+}
+
+#[test]
+fn member_runs_its_replicas_while_its_gateway_cannot_start() {
+    let mut zoo = Zoo::with([ZOO; 3], "shelf");
+    await_success(&zoo, 2, "status --serving");
+    zoo.hosts.kill(2);
+    let taken = TcpListener::bind(zoo.gateways[2]).unwrap();
+    zoo.start_host(2, ZOO);
+    await_success(&zoo, 2, "status --ready");
+    assert_refused(run(&zoo, 2, "status --serving"), "gateway is down");
+    assert!(zoo.operate("status").contains("gateway down: --gateway"));
+    assert!(zoo.metrics_of(2).contains("\ncmsl_gateway_up 0\n"));
+    drop(taken);
+    await_success(&zoo, 2, "status --serving");
+    assert_eq!(zoo.at(2, "GET /ready").repeat().status, 200);
+    let metrics = zoo.metrics_of(2);
+    assert!(metrics.contains("\ncmsl_gateway_up 1\n") && metrics.contains("{status=\"504\"} 0\n"));
+
+    let own_port = format!("--gateway {}", zoo.hosts.addresses[2]);
+    for (options, cause) in [
+        (
+            "--gateway 0 --gateway-cert none.pem --gateway-key none.pem",
+            "none.pem",
+        ),
+        (&own_port, "in use"),
+    ] {
+        zoo.hosts.kill(2);
+        let mut host = zoo.hosts.command(2, ZOO.as_ref());
+        zoo.hosts.spawn(2, host.args(options.split(' ')));
+        zoo.hosts.wait_until_listening(2);
+        await_success(&zoo, 2, "status --ready");
+        assert_refused(run(&zoo, 2, "status --serving"), cause);
+    }
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn checks_depend_on_other_hosts_only_after_a_start_and_before_a_stop() {
+    let mut zoo = Zoo::with([ZOO; 3], "shelf");
+    await_success(&zoo, 0, "status --serving");
+    zoo.hosts.signal(1, Signal::STOP);
+    assert_refused(run(&zoo, 1, "status --alive"), "does not answer");
+    zoo.hosts.kill(1);
+    zoo.hosts.kill(2);
+    until("the loss of the quorum", || {
+        (!run(&zoo, 0, "status --ready").status.success()).then_some(())
+    });
+    succeeded(run(&zoo, 0, "status --serving"));
+    zoo.hosts.kill(0);
+    zoo.start_host(0, ZOO);
+    assert_refused(run(&zoo, 0, "status --serving"), "not available");
+    succeeded(run(&zoo, 0, "status --alive"));
+
+    zoo.start_host(1, ZOO);
+    await_success(&zoo, 0, "status --serving");
+    let mut prestop = Process::spawn_logged(
+        &mut command(&zoo, 0, "prestop"),
+        &zoo.hosts.folder.path().join("prestop"),
+    );
+    until("the wait", || {
+        prestop.log().contains("until host3 is back").then_some(())
+    });
+    zoo.start_host(2, ZOO);
+    assert!(prestop.wait_for_exit().success());
+}
+
+#[test]
+fn hosts_export_the_time_of_the_last_whole_backup() {
+    let mut zoo = Zoo::with([ZOO; 3], "shelf");
+    let time = |zoo: &Zoo| {
+        let metrics = zoo.metrics_of(1);
+        metrics.lines().find_map(|it| {
+            it.strip_prefix("cmsl_last_backup_timestamp_seconds ")?
+                .parse::<u64>()
+                .ok()
+        })
+    };
+    let file = zoo.hosts.folder.path().join("backup");
+    assert_eq!(until("cluster version 4", || time(&zoo)), 0);
+    zoo.operate(&format!("backup {} --servers main", file.display()));
+    zoo.operate("token later --allow *");
+    assert_eq!(time(&zoo), Some(0));
+    zoo.operate(&format!(
+        "backup {}",
+        file.with_extension("whole").display()
+    ));
+    let recorded = until("the time", || time(&zoo).filter(|it| *it > 0));
+    zoo.operate("compact");
+    zoo.hosts.kill(1);
+    zoo.start_host(1, ZOO);
+    until("the same time", || {
+        (time(&zoo) == Some(recorded)).then_some(())
+    });
+}
+
+#[test]
+fn no_replica_of_any_protocol_is_available_without_a_quorum() {
+    let mut zoo = Zoo::start();
+    let available = |zoo: &Zoo, class: &str| {
+        let metrics = zoo.metrics_of(0);
+        let mut lines = metrics
+            .lines()
+            .filter(|it| it.starts_with("cmsl_available{") && it.contains(class));
+        lines.any(|it| it.ends_with(" 1"))
+    };
+    until("the register", || available(&zoo, "panel").then_some(()));
+    zoo.hosts.kill(1);
+    zoo.hosts.kill(2);
+    until("the loss", || {
+        ["panel", "directory", "farm::"]
+            .iter()
+            .all(|it| !available(&zoo, it))
+            .then_some(())
+    });
+}
