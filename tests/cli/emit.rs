@@ -147,7 +147,8 @@ fn files_with_any_name_are_built_and_named_in_exceptions() {
 #[test]
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn printed_text_is_a_complete_crate() {
-    let folder = tempfile::tempdir().unwrap();
+    // Elsewhere, cargo would not find the tests' settings, and would build the runtime again.
+    let folder = tempfile::tempdir_in(beside_tests("")).unwrap();
     let folder = folder.path();
     let main = "import \"sub/half.cmsl\"; void main () { println (\"{}\", per (2)); per (0); }";
     let half = "int per (int n) {\n    return 10 / n;\n}";
