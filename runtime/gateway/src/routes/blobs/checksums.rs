@@ -16,8 +16,11 @@ enum Hasher {
     Sha(Box<Context>),
 }
 
-/// The state of each algorithm, and the values that it must yield, with their headers.
-pub struct Checksums(BTreeMap<String, (Hasher, Vec<(&'static str, Vec<u8>)>)>);
+/// The name of a header, and the checksum in it.
+type Expected = (&'static str, Vec<u8>);
+
+/// The state of each algorithm, and the values that it must yield.
+pub struct Checksums(BTreeMap<String, (Hasher, Vec<Expected>)>);
 
 impl Hasher {
     /// Returns the hasher, and the length of its result.
