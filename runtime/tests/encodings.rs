@@ -42,7 +42,9 @@ impl Decoded {
         let text = text.replace(", coordination: None", "");
         let text = text.replace(", has_current_results: false", "");
         let text = text.replace(", needs_migration: false, migration_failure: None", "");
-        let text = text.replace(", tag: None", "").replace(", process: None", "");
+        let text = text
+            .replace(", tag: None", "")
+            .replace(", process: None", "");
         let text = text.replace(", calls: 0, call_time: 0ns", "");
         let words = text.split(' ').filter(|word| !word.ends_with(':'));
         let words: Vec<&[u8]> = words.map(str::as_bytes).collect();
