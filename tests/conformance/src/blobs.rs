@@ -8,6 +8,7 @@ mod audit;
 mod clients;
 mod episodes;
 mod history;
+mod tags;
 
 use crate::recorders::program::client::PROGRAM;
 use cmsl_runtime::blob::{Layout, TUNED};
@@ -38,6 +39,7 @@ pub struct BlobRun {
 #[derive(Default)]
 struct Board {
     history: History,
+    tags: tags::Ledger,
     violation: Option<String>,
     lines: Vec<(Duration, String)>,
     counts: BTreeMap<&'static str, u64>,
@@ -57,6 +59,8 @@ struct Run {
     layout: Layout,
     /// Number of machines for hosts.
     hosts: u16,
+    /// Whether some clients write conditionally.
+    uses_tags: bool,
     store: ServerId,
     board: Arc<Mutex<Board>>,
 }
@@ -95,6 +99,7 @@ pub fn run_blobs(seed: u64) -> Result<BlobRun, String> {
             cluster,
             layout,
             hosts,
+            uses_tags: seed % 4 == 1,
             store: ServerId::DIRECTORY,
             board: shared,
         };

@@ -6,7 +6,7 @@
 use super::audit::{self, await_health};
 use super::clients::{self, BLOBS, Session};
 use super::history::{Call, Outcome};
-use super::{CLIENT_MACHINES, Run, Step};
+use super::{CLIENT_MACHINES, Run, Step, tags};
 use cmsl_runtime::blob::{Command, Fragment, Name, Reply};
 use cmsl_runtime::identity::HostId;
 use cmsl_runtime::kernel::backup::MemoryBackup;
@@ -57,6 +57,9 @@ pub(super) fn play(run: &Run) -> Step {
     for _ in 0..3 {
         let began = run.cluster.elapsed();
         clients::start(run, client_machines(run).chain(run.machines().take(2)));
+        if run.uses_tags {
+            tags::start(run, client_machines(run));
+        }
         world::sleep(seconds(0.6, random));
         let (name, episode) = EPISODES[random.below(EPISODES.len() as u64) as usize];
         run.note(name);
@@ -70,6 +73,9 @@ pub(super) fn play(run: &Run) -> Step {
             .end_unknown(std::mem::replace(&mut previous, began));
         board.damaged.retain(|host| !members.contains(host));
         board.round += 1;
+    }
+    if run.uses_tags {
+        tags::check(run)?;
     }
     if random.one_in(3) {
         return restore(run);
