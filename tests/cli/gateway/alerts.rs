@@ -1,12 +1,25 @@
 //! A real Prometheus evaluates the alerts and the dashboard's queries, while a cluster has real faults.
 
-use cmsl_harness::{Hosts, Process, free_addresses, until};
+use cmsl_harness::{Hosts, Process, Signal, free_addresses, until};
 use cmsl_tests::{Cmsl, beside_tests};
 use serde_json::{Value, json};
 use std::fs;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::Command;
+
+/// C source of a preloaded library. Syncs take 600 ms while the file `slow` exists, and hang while `stalled` does.
+const BAD_DISK: &str = r#"
+#define _GNU_SOURCE
+#include <sys/syscall.h>
+#include <unistd.h>
+static void delay (void) {
+    if (access ("slow", F_OK) == 0) usleep (600000);
+    while (access ("stalled", F_OK) == 0) usleep (10000);
+}
+int fdatasync (int file) { delay (); return syscall (SYS_fdatasync, file); }
+int fsync (int file) { delay (); return syscall (SYS_fsync, file); }
+"#;
 
 struct Watched {
     hosts: Hosts,
@@ -44,6 +57,35 @@ impl Watched {
         self.hosts.wait_until_listening(host);
     }
 
+    fn restart_all(&mut self) {
+        self.hosts.kill_all();
+        (0..3).for_each(|host| self.start(host, &[]));
+    }
+
+    fn client(&self, word: &str) -> Command {
+        let mut command = Command::new(&self.program);
+        command
+            .arg(word)
+            .env("CMSL_CLUSTER", self.hosts.address_list());
+        command
+    }
+
+    fn operate(&self, words: &str) {
+        let (program, data) = (self.program.display(), self.hosts.data(0));
+        self.shell(&format!(
+            "{program} kernel {words} --data {}",
+            data.display()
+        ));
+    }
+
+    /// Whether a gauge is 1 for some replica on the first host.
+    fn is_set(&self, gauge: &str) -> bool {
+        let metrics = self.shell(&format!("curl -s {}/metrics", self.metrics[0]));
+        metrics
+            .lines()
+            .any(|it| it.starts_with(gauge) && it.ends_with(" 1"))
+    }
+
     fn call(&self, method: &str, arguments: Value) {
         let url = format!("https://{}/desk/main/{method}", self.gateways[0]);
         self.shell(&format!(
@@ -63,6 +105,13 @@ impl Watched {
             .as_array()
             .cloned()
             .unwrap_or_default()
+    }
+
+    /// Waits until this alert fires, whichever others do.
+    #[track_caller]
+    fn await_alert(&self, name: &str) {
+        let query = format!(r#"ALERTS{{alertstate="firing",alertname="Cmsl{name}"}}"#);
+        until(name, || self.query(&query).pop());
     }
 
     /// Waits until exactly these alerts fire.
@@ -87,10 +136,9 @@ impl Watched {
 }
 
 #[test]
-#[ignore = "needs Prometheus, curl and openssl"]
+#[ignore = "needs Prometheus, curl, openssl and a C compiler"]
 fn alerts_fire_and_clear_and_each_panel_has_data() {
     let project = beside_tests("watched");
-    cmsl_tests::write_if_changed(&project.join("main.cmsl"), include_str!("alerts.cmsl"));
     let settings =
         "name = 'desk'\nmain = 'main.cmsl'\n[gateway]\nexpose = ['desk']\nanonymous = ['desk']";
     cmsl_tests::write_if_changed(&project.join("cmsl.toml"), settings);
@@ -101,7 +149,14 @@ fn alerts_fire_and_clear_and_each_panel_has_data() {
             .expect_status(0)
             .stdout
     };
-    cmsl("build . -o desk");
+    let source = include_str!("alerts.cmsl");
+    for (name, source) in [
+        ("broken", &*source.replace("// migration", "migration")),
+        ("desk", source),
+    ] {
+        cmsl_tests::write_if_changed(&project.join("main.cmsl"), source);
+        cmsl(&format!("build . -o {name}"));
+    }
     let (gateways, metrics, prometheus) =
         (free_addresses(3), free_addresses(3), free_addresses(1)[0]);
     let mut it = Watched {
@@ -139,20 +194,12 @@ fn alerts_fire_and_clear_and_each_panel_has_data() {
 
     it.issue_certificate(13);
     (0..3).for_each(|host| it.start(host, &[]));
-    it.shell(&format!(
-        "CMSL_CLUSTER={} {}",
-        it.hosts.address_list(),
-        it.program.display()
-    ));
+    let _ = cmsl_tests::run(it.client("create")).expect_status(0);
     let targets = json!([{"targets": Vec::from_iter(it.metrics.iter().map(ToString::to_string))}]);
     fs::write(folder.join("targets.json"), targets.to_string()).unwrap();
     it.await_alerts(&["BackupOld", "CertificateExpires"]);
     it.issue_certificate(15);
-    it.shell(&format!(
-        "{} kernel backup backup --data {}",
-        it.program.display(),
-        it.hosts.data(0).display()
-    ));
+    it.operate("backup backup");
     it.await_alerts(&[]);
 
     it.call("set_failing", json!({"value": true}));
@@ -189,6 +236,75 @@ fn alerts_fire_and_clear_and_each_panel_has_data() {
     it.await_alerts(&["DiskLow", "GatewayDown", "MemoryLow"]);
     it.hosts.kill(2);
     drop(taken);
+    fs::write(folder.join("disk.c"), BAD_DISK).unwrap();
+    it.shell("cc -shared -fPIC -o disk.so disk.c");
+    it.start(2, &[("LD_PRELOAD", "./disk.so")]);
+    it.await_alerts(&[]);
+
+    slow_disk(&it);
+    replica_behind(&it);
+    damaged_replica(&mut it);
+    failed_migration(&mut it);
+    overdue_lock(&it);
+}
+
+fn slow_disk(it: &Watched) {
+    it.shell("touch slow");
+    it.call("set_failing", json!({"value": false}));
+    it.await_alert("DiskSlow");
+    it.shell("rm slow");
+    it.await_alerts(&[]);
+}
+
+/// The third host needs a snapshot, and cannot store it.
+fn replica_behind(it: &Watched) {
+    it.hosts.signal(2, Signal::STOP);
+    let _ = cmsl_tests::run(it.client("flood")).expect_status(0);
+    it.operate("compact");
+    it.shell("touch stalled");
+    it.hosts.signal(2, Signal::CONT);
+    it.await_alert("ReplicaBehind");
+    it.shell("rm stalled");
+    it.await_alerts(&[]);
+}
+
+/// The repair has to wait for the second host.
+fn damaged_replica(it: &mut Watched) {
+    it.hosts.kill(2);
+    it.hosts.kill(1);
+    for file in fs::read_dir(it.hosts.data(2).join("server-1")).unwrap() {
+        fs::write(file.unwrap().path(), [7; 4096]).unwrap();
+    }
     it.start(2, &[]);
+    it.await_alert("ReplicaDamaged");
+    it.start(1, &[]);
+    it.await_alerts(&[]);
+}
+
+fn failed_migration(it: &mut Watched) {
+    it.program.set_file_name("broken");
+    it.restart_all();
+    it.await_alert("MigrationFailed");
+    it.program.set_file_name("desk");
+    it.restart_all();
+    it.await_alerts(&[]);
+}
+
+/// Freezes the home of a stream of atomic blocks, until that happens while a block holds its lock.
+fn overdue_lock(it: &Watched) {
+    let client = Process::spawn(&mut it.client("transfer"));
+    until("a lock that stays", || {
+        it.hosts.signal(2, Signal::CONT);
+        until("a lock", || it.is_set("cmsl_prepared_blocks").then_some(()));
+        it.hosts.signal(2, Signal::STOP);
+        until("an overdue lock, or none", || {
+            let is_overdue = it.is_set("cmsl_locks_overdue");
+            (is_overdue || !it.is_set("cmsl_prepared_blocks")).then_some(is_overdue)
+        })
+        .then_some(())
+    });
+    drop(client);
+    it.await_alert("LocksOverdue");
+    it.hosts.signal(2, Signal::CONT);
     it.await_alerts(&[]);
 }
