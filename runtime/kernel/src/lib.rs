@@ -29,3 +29,4 @@ pub mod monitoring;
 pub mod options;
 pub mod replica;
 pub mod replication;
+mod stopping;

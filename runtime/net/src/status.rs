@@ -324,6 +324,8 @@ pub struct ProcessStatus {
     pub incarnation: u64,
     /// The reason why the gateway does not listen, although the host has `--gateway`.
     pub gateway_failure: Option<String>,
+    /// Whether `kernel prestop` is running for this host.
+    pub is_stopping: bool,
 }
 
 /// A host's progress in an upgrade to a later release.

@@ -44,8 +44,8 @@ spec:
       annotations: {prometheus.io/scrape: "true", prometheus.io/port: "<metrics>"}
     spec:
       <pod>
-      # A pod stops within seconds, unless a server needs it for its quorum.
-      terminationGracePeriodSeconds: 3600
+      # A pod stops within seconds, unless a server needs it for its quorum. Then it waits, for up to a year.
+      terminationGracePeriodSeconds: 31536000
       topologySpreadConstraints:
         - topologyKey: kubernetes.io/hostname
           maxSkew: 1
@@ -84,6 +84,7 @@ spec:
             tcpSocket: {port: hosts}
             periodSeconds: 2
             failureThreshold: 300
+            terminationGracePeriodSeconds: 20
           # The operating system still accepts connections for a frozen process, so the host must answer.
           livenessProbe:
             exec:

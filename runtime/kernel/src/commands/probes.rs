@@ -1,6 +1,7 @@
 //! The checks that an orchestrator runs beside a host: `status --alive`, `status --serving` and `prestop`.
 
 use super::{CommandError, own_contact};
+use crate::stopping;
 use cmsl_base::identity::{HostId, JoinState};
 use cmsl_net::status::{self, ClusterStatus, HostStatus, ProcessStatus};
 use cmsl_net::transport::{Closed, Endpoint};
@@ -62,6 +63,10 @@ fn own_report(data: &Path) -> Result<Result<Own, Closed>, CommandError> {
     ))
 }
 
+fn is_member(data: &Path) -> bool {
+    matches!(Folder::owner(data), Ok(Some((_, JoinState::Member(_)))))
+}
+
 fn silent(why: &Closed) -> CommandError {
     CommandError::NotReady(format!("the host does not answer: {why}"))
 }
@@ -69,7 +74,7 @@ fn silent(why: &Closed) -> CommandError {
 /// Checks that the host's process responds. A restart would not help a host that has no cluster yet, or that
 /// refuses the connection because it has too many.
 pub(super) fn alive(data: &Path) -> Result<(), CommandError> {
-    if !matches!(Folder::owner(data), Ok(Some((_, JoinState::Member(_))))) {
+    if !is_member(data) {
         return Ok(());
     }
     match own_report(data)? {
@@ -115,6 +120,14 @@ pub(super) fn serving(data: &Path) -> Result<(), CommandError> {
 fn need(data: &Path) -> Option<String> {
     let (status, own) = cluster_status(data).ok()?;
     let server = status.depending_on(own)?;
+    // If the whole cluster is being stopped, its missing hosts will not return.
+    let mut processes = status
+        .answered
+        .iter()
+        .map(|(_, host)| host.process.as_ref());
+    if processes.all(|it| it.is_some_and(|it| it.is_stopping)) {
+        return None;
+    }
     let missing = Vec::from_iter(server.missing.iter().map(|it| status.host_name(*it)));
     Some(match &*missing {
         [] => format!("{} needs the fragments on this host", server.title()),
@@ -126,9 +139,14 @@ fn need(data: &Path) -> Option<String> {
     })
 }
 
-/// Waits until no server needs the host for its quorum, and then until load balancers have stopped sending it
-/// requests. Hosts that are stopped together all pass the first step before one of them has exited.
+/// Waits until no server needs the host for its quorum or all running hosts are being stopped, and then until load
+/// balancers have stopped sending it requests. Hosts that are stopped together all pass the first step before one of
+/// them has exited.
 pub fn prestop(data: &Path) {
+    let announcement = is_member(data).then(|| stopping::announce(data));
+    if let Some(Err(why)) = &announcement {
+        eprintln!("warning: cannot tell the host that it will stop: {why}");
+    }
     // A host that answers late looks as if it were down, and a server then looks as if it had nothing to lose.
     let (mut last, mut clear_polls) = (String::new(), 0);
     while clear_polls

@@ -5,6 +5,7 @@ use super::Driver;
 use super::replies::send_client;
 use crate::host::Event;
 use crate::replica::{ClientId, HashJob, Hashed};
+use crate::stopping;
 use cmsl_base::sorted::Sort;
 use cmsl_base::thread;
 use cmsl_client::message::ToClient;
@@ -86,6 +87,9 @@ impl Driver {
             status.initial_hosts.clone_from(&driver.initial_hosts);
             status.main = driver.main_status();
             status.process = driver.report.get().and_then(|it| it.process.lock().clone());
+            if let (Some(process), Some(folder)) = (&mut status.process, &driver.folder) {
+                process.is_stopping = stopping::is_announced(folder.path());
+            }
             let client = {
                 let core = driver.core.lock();
                 status.carriers = core.carriers.chosen();

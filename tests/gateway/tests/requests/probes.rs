@@ -79,15 +79,34 @@ fn checks_depend_on_other_hosts_only_after_a_start_and_before_a_stop() {
 
     zoo.start_host(1, ZOO);
     await_success(&zoo, 0, "status --serving");
-    let mut prestop = Process::spawn_logged(
-        &mut command(&zoo, 0, "prestop"),
-        &zoo.hosts.folder.path().join("prestop"),
-    );
+    let mut prestop = waiting_prestop(&zoo, 0);
+    zoo.start_host(2, ZOO);
+    assert!(prestop.wait_for_exit().success());
+}
+
+/// Starts `prestop`, and returns once it waits for the third host.
+fn waiting_prestop(zoo: &Zoo, host: usize) -> Process {
+    let log = zoo.hosts.folder.path().join(format!("prestop{host}"));
+    let prestop = Process::spawn_logged(&mut command(zoo, host, "prestop"), &log);
     until("the wait", || {
         prestop.log().contains("until host3 is back").then_some(())
     });
-    zoo.start_host(2, ZOO);
-    assert!(prestop.wait_for_exit().success());
+    prestop
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn degraded_cluster_can_be_stopped_as_a_whole() {
+    let mut zoo = Zoo::with([ZOO; 3], "shelf");
+    (0..2).for_each(|host| await_success(&zoo, host, "status --serving"));
+    zoo.hosts.kill(2);
+    // A command that has been killed does not count.
+    drop(waiting_prestop(&zoo, 1));
+    let mut first = waiting_prestop(&zoo, 0);
+    let mut second = Process::spawn(&mut command(&zoo, 1, "prestop"));
+    assert!(first.wait_for_exit().success());
+    zoo.hosts.stop(&[0], Signal::TERM);
+    assert!(second.wait_for_exit().success());
 }
 
 #[test]
