@@ -8,18 +8,23 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::Command;
 
-/// C source of a preloaded library. Syncs take 600 ms while the file `slow` exists, and hang while `stalled` does.
-const BAD_DISK: &str = r#"
+/// C source of a preloaded library. While the file `slow-disk` exists, syncs take 600 ms. While `slow-network` does,
+/// the host receives about 10 KB per second.
+const BRAKES: &str = r#"
 #define _GNU_SOURCE
 #include <sys/syscall.h>
 #include <unistd.h>
-static void delay (void) {
-    if (access ("slow", F_OK) == 0) usleep (600000);
-    while (access ("stalled", F_OK) == 0) usleep (10000);
-}
+static void delay (void) { if (access ("slow-disk", F_OK) == 0) usleep (600000); }
 int fdatasync (int file) { delay (); return syscall (SYS_fdatasync, file); }
 int fsync (int file) { delay (); return syscall (SYS_fsync, file); }
+ssize_t recv (int socket, void *to, size_t length, int flags) {
+    int is_slow = access ("slow-network", F_OK) == 0;
+    long count = syscall (SYS_recvfrom, socket, to, is_slow && length > 100 ? 100 : length, flags, NULL, NULL);
+    if (is_slow && count > 0) usleep (100 * count);
+    return count;
+}
 "#;
+const WITH_BRAKES: [(&str, &str); 1] = [("LD_PRELOAD", "./brakes.so")];
 
 struct Watched {
     hosts: Hosts,
@@ -236,35 +241,33 @@ fn alerts_fire_and_clear_and_each_panel_has_data() {
     it.await_alerts(&["DiskLow", "GatewayDown", "MemoryLow"]);
     it.hosts.kill(2);
     drop(taken);
-    fs::write(folder.join("disk.c"), BAD_DISK).unwrap();
-    it.shell("cc -shared -fPIC -o disk.so disk.c");
-    it.start(2, &[("LD_PRELOAD", "./disk.so")]);
+    fs::write(folder.join("brakes.c"), BRAKES).unwrap();
+    it.shell("cc -shared -fPIC -o brakes.so brakes.c");
+    it.start(2, &WITH_BRAKES);
     it.await_alerts(&[]);
 
     slow_disk(&it);
-    replica_behind(&it);
+    replica_behind(&mut it);
     damaged_replica(&mut it);
     failed_migration(&mut it);
     overdue_lock(&it);
 }
 
 fn slow_disk(it: &Watched) {
-    it.shell("touch slow");
+    it.shell("touch slow-disk");
     it.call("set_failing", json!({"value": false}));
     it.await_alert("DiskSlow");
-    it.shell("rm slow");
+    it.shell("rm slow-disk");
     it.await_alerts(&[]);
 }
 
-/// The third host needs a snapshot, and cannot store it.
-fn replica_behind(it: &Watched) {
-    it.hosts.signal(2, Signal::STOP);
+fn replica_behind(it: &mut Watched) {
+    it.hosts.kill(2);
     let _ = cmsl_tests::run(it.client("flood")).expect_status(0);
-    it.operate("compact");
-    it.shell("touch stalled");
-    it.hosts.signal(2, Signal::CONT);
+    it.shell("touch slow-network");
+    it.start(2, &WITH_BRAKES);
     it.await_alert("ReplicaBehind");
-    it.shell("rm stalled");
+    it.shell("rm slow-network");
     it.await_alerts(&[]);
 }
 
