@@ -111,23 +111,24 @@ const ALERTS: [Alert; 17] = [
         severity: "critical",
         summary: "a method blocks {{ $value }} servers of class {{ $labels.class }}",
     },
+    // A replica that is behind or cut off sees old locks and timers, so only the leader counts.
     Alert {
         name: "CmslLocksOverdue",
-        query: "count by (class) (max by (class, server) (cmsl_locks_overdue{@}) == 1)",
+        query: "count by (class) (max by (class, server) (cmsl_locks_overdue{@} and cmsl_available{@} == 1) == 1)",
         delay: "1m",
         severity: "critical",
         summary: "atomic blocks keep locks in {{ $value }} servers of class {{ $labels.class }}",
     },
     Alert {
         name: "CmslMigrationFailed",
-        query: "count by (class) (max by (class, server) (cmsl_migration_failed{@}) == 1)",
+        query: "count by (class) (max by (class, server) (cmsl_migration_failed{@} and cmsl_available{@} == 1) == 1)",
         delay: "1m",
         severity: "critical",
         summary: "the migration of {{ $value }} servers of class {{ $labels.class }} has failed",
     },
     Alert {
         name: "CmslTimersFailing",
-        query: "count by (class) (max by (class, server) (cmsl_timers_unhealthy{@}) == 1)",
+        query: "count by (class) (max by (class, server) (cmsl_timers_unhealthy{@} and cmsl_available{@} == 1) == 1)",
         delay: "1m",
         severity: "warning",
         summary: "{{ $value }} servers of class {{ $labels.class }} have timers that fail or cannot run",
@@ -189,7 +190,7 @@ const PANELS: [(&str, &[[&str; 4]]); 4] = [
             [
                 "Servers with failing timers",
                 "none",
-                "sum by (class) (max by (class, server) (cmsl_timers_unhealthy{@}))",
+                "sum by (class) (max by (class, server) (cmsl_timers_unhealthy{@} and cmsl_available{@} == 1))",
                 "{{class}}",
             ],
             [

@@ -83,7 +83,7 @@ groups:
           runbook_url: "docs/book/src/alerts.md#cmslserverblocked"
 
       - alert: CmslLocksOverdue
-        expr: 'count by (class) (max by (class, server) (cmsl_locks_overdue{job="air-traffic-control"}) == 1)'
+        expr: 'count by (class) (max by (class, server) (cmsl_locks_overdue{job="air-traffic-control"} and cmsl_available{job="air-traffic-control"} == 1) == 1)'
         for: 1m
         labels: {severity: critical, program: "air-traffic-control"}
         annotations:
@@ -91,7 +91,7 @@ groups:
           runbook_url: "docs/book/src/alerts.md#cmsllocksoverdue"
 
       - alert: CmslMigrationFailed
-        expr: 'count by (class) (max by (class, server) (cmsl_migration_failed{job="air-traffic-control"}) == 1)'
+        expr: 'count by (class) (max by (class, server) (cmsl_migration_failed{job="air-traffic-control"} and cmsl_available{job="air-traffic-control"} == 1) == 1)'
         for: 1m
         labels: {severity: critical, program: "air-traffic-control"}
         annotations:
@@ -99,7 +99,7 @@ groups:
           runbook_url: "docs/book/src/alerts.md#cmslmigrationfailed"
 
       - alert: CmslTimersFailing
-        expr: 'count by (class) (max by (class, server) (cmsl_timers_unhealthy{job="air-traffic-control"}) == 1)'
+        expr: 'count by (class) (max by (class, server) (cmsl_timers_unhealthy{job="air-traffic-control"} and cmsl_available{job="air-traffic-control"} == 1) == 1)'
         for: 1m
         labels: {severity: warning, program: "air-traffic-control"}
         annotations:
