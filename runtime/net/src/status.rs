@@ -22,6 +22,7 @@ mod keyed;
 mod memory;
 mod merge;
 mod serving;
+mod stopping;
 mod stores;
 mod text;
 mod voted;

@@ -13,12 +13,11 @@ use std::time::Duration;
 const TIMEOUT: Duration = Duration::from_secs(4);
 /// The file in the data folder that names the last incarnation of the host that has been ready.
 const SERVING: &str = "serving";
-/// Time for which a stopping host keeps serving, so that load balancers can take it off their lists.
-const DRAIN_TIME: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// The number of consecutive polls that must find no need for the host, before and after one has found a need.
-const FIRST_CLEAR_POLLS: u32 = 2;
-const LATER_CLEAR_POLLS: u32 = 10;
+/// The number of consecutive polls that must find no need for a host. One is not enough: a host that answers late
+/// looks as if it were down, and a server then looks as if it had nothing to lose. The polls also give load balancers
+/// the time to take the host off their lists.
+const CLEAR_POLLS: u32 = 12;
 
 fn cluster_status(data: &Path) -> Result<(ClusterStatus, HostId), CommandError> {
     let (contact, own) = own_contact(data)?;
@@ -63,8 +62,16 @@ fn own_report(data: &Path) -> Result<Result<Own, Closed>, CommandError> {
     ))
 }
 
+/// Warns if the answer is no, because a misspelt folder would otherwise pass each check silently.
 fn is_member(data: &Path) -> bool {
-    matches!(Folder::owner(data), Ok(Some((_, JoinState::Member(_)))))
+    let is_member = matches!(Folder::owner(data), Ok(Some((_, JoinState::Member(_)))));
+    if !is_member {
+        eprintln!(
+            "warning: nothing to check, because {} belongs to no cluster",
+            data.display()
+        );
+    }
+    is_member
 }
 
 fn silent(why: &Closed) -> CommandError {
@@ -116,54 +123,24 @@ pub(super) fn serving(data: &Path) -> Result<(), CommandError> {
     Ok(())
 }
 
-/// Returns the reason why the host must keep running, if there is one.
-fn need(data: &Path) -> Option<String> {
-    let (status, own) = cluster_status(data).ok()?;
-    let server = status.depending_on(own)?;
-    // If the whole cluster is being stopped, its missing hosts will not return.
-    let mut processes = status
-        .answered
-        .iter()
-        .map(|(_, host)| host.process.as_ref());
-    if processes.all(|it| it.is_some_and(|it| it.is_stopping)) {
-        return None;
-    }
-    let missing = Vec::from_iter(server.missing.iter().map(|it| status.host_name(*it)));
-    Some(match &*missing {
-        [] => format!("{} needs the fragments on this host", server.title()),
-        _ => format!(
-            "{} needs this host until {} is back",
-            server.title(),
-            missing.join(" or ")
-        ),
-    })
-}
-
-/// Waits until no server needs the host for its quorum or all running hosts are being stopped, and then until load
-/// balancers have stopped sending it requests. Hosts that are stopped together all pass the first step before one of
-/// them has exited.
+/// Waits until no server needs the host, and load balancers have stopped sending it requests.
 pub fn prestop(data: &Path) {
     let announcement = is_member(data).then(|| stopping::announce(data));
     if let Some(Err(why)) = &announcement {
         eprintln!("warning: cannot tell the host that it will stop: {why}");
     }
-    // A host that answers late looks as if it were down, and a server then looks as if it had nothing to lose.
     let (mut last, mut clear_polls) = (String::new(), 0);
-    while clear_polls
-        < if last.is_empty() {
-            FIRST_CLEAR_POLLS
-        } else {
-            LATER_CLEAR_POLLS
-        }
-    {
+    while clear_polls < CLEAR_POLLS {
+        std::thread::sleep(POLL_INTERVAL);
         clear_polls += 1;
-        if let Some(why) = need(data) {
+        if let Some(why) = cluster_status(data)
+            .ok()
+            .and_then(|(status, own)| status.need_for(own))
+        {
             if why != last {
                 eprintln!("waiting: {why}");
             }
             (last, clear_polls) = (why, 0);
         }
-        std::thread::sleep(POLL_INTERVAL);
     }
-    std::thread::sleep(DRAIN_TIME);
 }

@@ -14,40 +14,6 @@ impl HostView {
 }
 
 impl ClusterStatus {
-    /// Returns a server that would lose its quorum if `host` stopped now, and that could do without it if its
-    /// other replicas were back.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn depending_on(&self, host: HostId) -> Option<&ServerView> {
-        self.servers.iter().find(|server| {
-            let about = &server.about;
-            // The upgraded replicas of such a server rejoin only when all have the new build.
-            let awaits_upgrade =
-                about.protocol.all_execute() && server.replicas.iter().any(|it| it.1.outdated);
-            // Its lost replicas never return.
-            let only_shrinks = !about.durable
-                && about.protocol.quorum() == Quorum::Majority
-                && self
-                    .answered
-                    .iter()
-                    .all(|(_, it)| it.versions.active < CONTAINMENT_VERSION);
-            let has_last_replica = about.hosts.contains(&host)
-                && !server.missing.contains(&host)
-                && !server.missing.is_empty()
-                && server.effective_tolerance == 0;
-            let has_last_fragments = server.store.as_ref().is_some_and(|it| {
-                it.holders.contains(&host)
-                    && it.check_fragments > 0
-                    && it.survives == 0
-                    && self.hosts.iter().any(|it| !it.alive)
-            });
-            (has_last_replica || has_last_fragments)
-                && server.availability != Availability::Unavailable
-                && !awaits_upgrade
-                && !only_shrinks
-        })
-    }
-
     /// Returns the reason why `host` is not ready, or `None` if it is. A host is ready when its
     /// servers are available and its replicas have caught up, including those that are moving to
     /// it, and when it has the fragments of blobs that it missed.
