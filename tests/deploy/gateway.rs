@@ -110,10 +110,17 @@ fn every_deployed_host_answers_https() {
             && !log("info").contains("<6>")
     );
     let changed = [&options[..], &["--gateway-idle", "620"]].concat();
-    expect(
-        &machines.deploy(&program, ALL, &changed),
-        125,
-        "the gateway on",
-    );
-    assert!(!machines.ask(1, "systemctl cat cmsl-stock").contains("620"));
+    for _ in 0..2 {
+        expect(
+            &machines.deploy(&program, ALL, &changed),
+            125,
+            "the gateway on",
+        );
+        let is_upgraded = |machine| {
+            machines
+                .ask(machine, "systemctl cat cmsl-stock")
+                .contains("620")
+        };
+        assert!(is_upgraded(0) && !is_upgraded(1));
+    }
 }

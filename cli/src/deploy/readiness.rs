@@ -128,23 +128,21 @@ impl Deployment {
 
     /// Checks the gateway of a host that has been restarted. The host runs without it, so an upgrade could
     /// otherwise take all gateways down, one by one.
-    pub(super) fn check_gateway(&self, machine: &Machine) -> Result<Result<(), Unready>, Failure> {
+    pub(super) fn check_gateway(&self, machine: &Machine) -> Result<(), Failure> {
         if !super::unit::has_option(&self.service.unit("run"), "--gateway") {
-            return Ok(Ok(()));
+            return Ok(());
         }
         let health = self.health(machine)?.ok();
-        Ok(
-            match health
-                .as_ref()
-                .and_then(|it| it.gateway_failure(&machine.host))
-            {
-                None => Ok(()),
-                Some(why) => Err(Unready {
-                    what: format!("the gateway on {} is down: {why}", machine.name()),
-                    keeps_failing: true,
-                }),
-            },
-        )
+        match health
+            .as_ref()
+            .and_then(|it| it.gateway_failure(&machine.host))
+        {
+            None => Ok(()),
+            Some(why) => Err(Failure::world_with_help(
+                format!("the gateway on {} is down: {why}", machine.name()),
+                "its replicas are running; remove the cause, and deploy again",
+            )),
+        }
     }
 
     /// Waits until the host answers, which it does even without a quorum.

@@ -95,6 +95,14 @@ impl Deployment {
                 "{server} keeps its state only in memory, and loses it in this upgrade"
             ));
         }
+        // A resumed upgrade must not take one more gateway down.
+        let upgraded = self
+            .machines
+            .iter()
+            .filter(|it| it.is_current() && it.is_running);
+        for machine in upgraded.filter(|_| !outdated.is_empty() && !self.mode.is_dry) {
+            self.check_gateway(machine)?;
+        }
         for machine in outdated {
             self.step(machine, RESTART, || {
                 self.may_stop(machine)?;
@@ -104,12 +112,9 @@ impl Deployment {
                     true => self.comes_up(machine)?,
                     false => self.try_wait(machine)?,
                 };
-                let checked = match waited {
-                    Ok(()) => self.check_gateway(machine)?,
-                    unready => unready,
-                };
-                match checked {
-                    Ok(()) => Ok(()),
+                match waited {
+                    // The host may have migrated data by now, so it keeps the new version.
+                    Ok(()) => self.check_gateway(machine),
                     Err(unready) if unready.keeps_failing => {
                         Err(self.undo(&[machine], unready.what))
                     }

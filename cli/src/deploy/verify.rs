@@ -29,12 +29,7 @@ impl Deployment {
             .iter()
             .try_for_each(|machine| self.wait(machine))?;
         for machine in &self.machines {
-            self.check_gateway(machine)?.map_err(|it| {
-                Failure::world_with_help(
-                    it.what,
-                    "the host runs, and starts its gateway once the cause is removed",
-                )
-            })?;
+            self.check_gateway(machine)?;
         }
         self.wait_for_migrations()?;
         if !self.service.has_main() {
