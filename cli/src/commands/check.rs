@@ -31,6 +31,9 @@ pub fn check(arguments: &Check) -> Result<(), Failure> {
 fn check_one(path: &Path, arguments: &Check) -> Result<(), Failure> {
     let project = Project::open(path)?;
     let deployed = match (&arguments.against, &project.deployed) {
+        (Some(path), _) if path.is_dir() => {
+            Some(Schema::open(&path.join("schema.json")).map_err(Failure::Usage)?)
+        }
         (Some(path), _) => Some(Schema::open(path).map_err(Failure::Usage)?),
         (None, Some(path)) => {
             let named = |why| Failure::ProgramError(format!("`deployed` in {MANIFEST}: {why}"));

@@ -52,6 +52,21 @@ fn check_names_each_edit_that_breaks_callers() {
         ("int left (", "short left (", ""),
         ("int coins", "int money", ""),
         (
+            "server class",
+            "record gift : public line { int to; } server class",
+            "",
+        ),
+        (
+            "server class",
+            "record refund : public receipt { int why; } server class",
+            "a `receipt` can now be a `refund`",
+        ),
+        (
+            "size kind;",
+            "size kind; map<int, int> m = {1: 2, 1: 3};",
+            "`line` now requires `m` in requests",
+        ),
+        (
             "size kind;",
             "size kind; timestamp at = now ();",
             "`line` now requires `at` in requests",
@@ -118,7 +133,7 @@ fn check_names_each_edit_that_breaks_callers() {
         ),
     ] {
         write(from, to);
-        let said = Cmsl::new(["check", ".", "--against", "old/schema.json"])
+        let said = Cmsl::new(["check", ".", "--against", "old"])
             .current_dir(&folder)
             .run()
             .stderr;

@@ -200,6 +200,28 @@ fn changes(
     found
 }
 
+/// Describes a new class whose objects can replace those of a base class in responses.
+fn new_subclass(
+    program: &Program,
+    deployed: &Schema,
+    item: &emit::HttpItem,
+) -> Option<(Span, String)> {
+    let before = |name: &str| deployed.http.iter().find(|it| it.name == name);
+    let is_in_responses = !item.outputs.is_empty() || item.inputs.is_empty();
+    let id = item
+        .class
+        .filter(|_| is_in_responses && before(&item.name).is_none())?;
+    let base = program.ancestry(id).find(|it| {
+        before(&program.stored_class_name(*it))
+            .is_some_and(|it| !it.outputs.is_empty() || it.inputs.is_empty())
+    })?;
+    let (base, class) = (program.class_name(base), program.class_name(id));
+    Some((
+        item.span,
+        format!("in responses, a `{base}` can now be a `{class}`"),
+    ))
+}
+
 /// Returns warnings for the edits that break HTTP callers, apart from the renamings that are in `known`.
 pub(super) fn broken(
     program: &Program,
@@ -232,6 +254,11 @@ pub(super) fn broken(
             found.push((span, format!("`{}` is no longer exposed", was.name)));
         }
     }
+    found.extend(
+        present
+            .iter()
+            .filter_map(|it| new_subclass(program, deployed, it)),
+    );
     let help =
         "keep what the deployed program offers, or change the HTTP callers together with the hosts";
     found

@@ -1,5 +1,6 @@
 //! JSON values whose members keep their order, and the JSON form of constants.
 
+use std::collections::BTreeSet;
 use std::fmt::{self, Write as _};
 
 use crate::ir::{Expr, ExprKind, FieldId, Literal, Program, Type, UnaryOp};
@@ -167,7 +168,10 @@ pub(super) fn constant(program: &Program, value: &Expr) -> Option<Json> {
             if is_scalar(program, program.types.at(key)) =>
         {
             let entry = |[key, value]: &[Expr; 2]| Some((text(key)?, constant(program, value)?));
-            Json::Object(all.as_chunks().0.iter().map(entry).collect::<Option<_>>()?)
+            let entries: Vec<_> = all.as_chunks().0.iter().map(entry).collect::<Option<_>>()?;
+            // The gateway refuses an object that repeats a name.
+            let names = BTreeSet::from_iter(entries.iter().map(|it| &it.0));
+            (names.len() == entries.len()).then_some(Json::Object(entries))?
         }
         (ExprKind::Collection(_, all), Type::List(id)) if program.types.at(id) == Type::Octet => {
             all.is_empty().then_some("")?.into()
