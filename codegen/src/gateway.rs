@@ -156,7 +156,8 @@ fn is_origin(text: &str) -> bool {
 /// Returns the store that an entry `blobs/STORE` or `blobs` names.
 fn store_in(program: &Program, entry: &str) -> Result<Option<String>, String> {
     let store = match entry.split_once('/') {
-        Some((BLOBS, store)) if !store.is_empty() => store,
+        // The patterns of tokens have the form `blobs/STORE/*`.
+        Some((BLOBS, store)) if !store.is_empty() => store.strip_suffix("/*").unwrap_or(store),
         None if entry == BLOBS => "*",
         _ => return Ok(None),
     };
@@ -217,6 +218,11 @@ fn methods_in(program: &Program, entry: &str) -> Result<(ClassId, Vec<MethodId>)
     let Some(&(class, _)) = servers.iter().find(|it| it.1 == name) else {
         if others.iter().any(|it| it.1 == name) {
             return Err("only a `server class` can be exposed".to_owned());
+        }
+        if entry.contains('/') {
+            return Err(format!(
+                "a method is written as `CLASS.METHOD`, and a blob store as `{BLOBS}/STORE`"
+            ));
         }
         let known = servers.iter().map(|it| it.1.as_str());
         return Err(format!(

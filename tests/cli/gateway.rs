@@ -57,6 +57,10 @@ fn mistakes_in_the_settings_name_their_line() {
             "has no public method `buy`; choose from left, sell",
         ),
         (
+            "[gateway]\nexpose = ['stock/sell']",
+            "a method is written as `CLASS.METHOD`",
+        ),
+        (
             "[gateway]\nexpose = ['note']",
             "only a `server class` can be exposed",
         ),
@@ -102,6 +106,23 @@ fn function_cannot_take_the_path_of_a_page() {
         let said = with(&program, &settings, "check .").expect_status(1).stderr;
         assert!(said.contains("is a page of the gateway"), "{said}");
     }
+}
+
+#[test]
+fn blob_store_can_be_exposed_with_the_pattern_of_its_tokens() {
+    let program =
+        "void main () { blob_store files = server blob_store tolerance (1) model crash; }";
+    let document = with(
+        program,
+        "[gateway]\nexpose = ['blobs/files/*']",
+        "openapi .",
+    );
+    assert!(
+        document
+            .expect_status(0)
+            .stdout
+            .contains("the blob store: files.")
+    );
 }
 
 #[test]

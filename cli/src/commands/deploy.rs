@@ -245,6 +245,11 @@ fn write(arguments: &Deploy, image: &str) -> Result<(), Failure> {
     let most = needs.iter().copied().max().unwrap_or_default();
     let needed = u16::try_from(most).unwrap_or(HOSTS_MAX).max(HOSTS_MIN);
     let hosts = arguments.hosts.unwrap_or(needed);
+    if u32::from(hosts) < most {
+        say::warning(format_args!(
+            "the program has a server that needs {most} hosts, but --hosts is {hosts}"
+        ));
+    }
     // Limit the hosts that may be stopped at once to the number of failures that the smallest
     // replicated server survives, but allow at least one.
     let fewest = needs.iter().copied().filter(|count| *count > 1).min();

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// The manifests for Kubernetes set these themselves.
-const RESERVED: [&str; 2] = ["POD", "NAMESPACE"];
+const RESERVED: [&str; 4] = ["POD", "NAMESPACE", "CMSL_CLUSTER", "CMSL_SECRET_FILE"];
 
 #[derive(Args, Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(default)]

@@ -53,5 +53,10 @@ pub fn mismatch(api: &Api, pattern: &str, servers: &[(&str, &str)]) -> Option<St
     let exists = servers
         .iter()
         .any(|it| stored.contains(&it.0) && matches_part(name, it.1));
-    (!exists && !name.ends_with('*')).then(|| format!("no server of that class is named `{name}`"))
+    let kind = if first == "blobs" {
+        "blob store"
+    } else {
+        "server of that class"
+    };
+    (!exists && !name.ends_with('*')).then(|| format!("no {kind} is named `{name}`"))
 }

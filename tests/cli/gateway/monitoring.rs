@@ -49,6 +49,19 @@ fn manual_explains_each_alert_and_each_metric_in_the_queries() {
 }
 
 #[test]
+fn manifests_with_too_few_hosts_get_a_warning() {
+    let program = "server class a {} void main () { server a tolerance (1) model crash; }";
+    let said = with(
+        program,
+        "",
+        "deploy . --write kubernetes --image i --hosts 2",
+    )
+    .expect_status(0)
+    .stderr;
+    assert!(said.contains("needs 3 hosts, but --hosts is 2"), "{said}");
+}
+
+#[test]
 fn hosts_get_the_environment_and_the_memory_limit() {
     let manifests = written(
         "kubernetes --image i --memory-mib 512 --env A=$(B)<name> --env NO=1 --gateway-idle 620",
@@ -61,7 +74,7 @@ fn hosts_get_the_environment_and_the_memory_limit() {
     ] {
         assert!(manifests.contains(line), "{line}\n{manifests}");
     }
-    for wrong in ["A", "1A=b", "=b", "POD=x"] {
+    for wrong in ["A", "1A=b", "=b", "POD=x", "CMSL_CLUSTER=x"] {
         let _ = with(PROGRAM, "", &format!("deploy . --to m --env {wrong}")).expect_status(2);
     }
 }

@@ -16,7 +16,7 @@ use rustls::sign::CertifiedKey;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
@@ -102,7 +102,15 @@ fn expiry(certificate: &[u8]) -> Option<Duration> {
     }
 }
 
-fn export_expiry(certified: &CertifiedKey, metrics: &Metrics) {
+fn has_expired(certified: &CertifiedKey) -> bool {
+    let expiry = certified.cert.first().and_then(|it| expiry(it));
+    expiry.is_some_and(|it| UNIX_EPOCH + it < SystemTime::now())
+}
+
+fn announce_expiry(certified: &CertifiedKey, host: &LocalHost, metrics: &Metrics) {
+    if has_expired(certified) {
+        host.log(Level::Warning, "gateway: the certificate has expired");
+    }
     let expiry = certified.cert.first().and_then(|it| expiry(it));
     metrics
         .certificate_expiry
@@ -140,7 +148,7 @@ impl Tls {
     /// Returns the acceptor, and starts a task that follows the certificate's files.
     pub fn acceptor(self, gateway: &Gateway) -> Acceptor {
         let (host, metrics) = (gateway.upstream.host.clone(), Arc::clone(&gateway.metrics));
-        export_expiry(&self.current.0.lock(), &metrics);
+        announce_expiry(&self.current.0.lock(), &host, &metrics);
         tokio::spawn(follow(
             self.files,
             self.contents,
@@ -200,8 +208,13 @@ async fn follow(
             Ok(_) | Err(_) => continue,
         }
         match parse(&known) {
+            Ok(certified) if has_expired(&certified) && !has_expired(&current.0.lock()) => host
+                .log(
+                    Level::Warning,
+                    "gateway: keeping the previous certificate: the new one has expired",
+                ),
             Ok(certified) => {
-                export_expiry(&certified, &metrics);
+                announce_expiry(&certified, &host, &metrics);
                 *current.0.lock() = certified;
                 host.log(Level::Info, "gateway: loaded the new certificate");
             }

@@ -65,7 +65,7 @@ pub(super) fn convert(matches: &ArgMatches) -> Result<TokenCommand, String> {
     if let Some(wrong) = patterns.iter().find(|it| !TokenRights::is_pattern(it)) {
         return Err(format!(
             "--allow {wrong}: expected CLASS/NAME/METHOD, such as 'stock/berlin/*' or 'stock/*', or \
-             /FUNCTION, `status` or '*'"
+             blobs/STORE/NAME, /FUNCTION, `status` or '*'; a `*` can only end a part"
         ));
     }
     let file = value(matches, "from-file");
@@ -110,15 +110,32 @@ fn read_secret(file: &str) -> Result<String, String> {
 /// # Errors
 /// Fails if the cluster is unreachable or rejects the request.
 pub fn token(cluster: &Contact, command: &TokenCommand) -> Result<String, CommandError> {
-    let call = DirectoryCall::Token(command.call.clone());
-    let listed = cluster.connector().with(|client| {
-        client.ask_directory_for(&call, |reply| match reply {
-            DirectoryReply::Tokens(tokens) => Some(tokens.all().to_vec()),
-            DirectoryReply::Done => Some(Vec::new()),
-            _ => None,
-        })
-    });
-    let listed = listed.map_err(CommandError::Call)?;
+    let ask = |call: TokenCall| {
+        let call = DirectoryCall::Token(call);
+        let listed = cluster.connector().with(|client| {
+            client.ask_directory_for(&call, |reply| match reply {
+                DirectoryReply::Tokens(tokens) => Some(tokens.all().to_vec()),
+                DirectoryReply::Done => Some(Vec::new()),
+                _ => None,
+            })
+        });
+        listed.map_err(CommandError::Call)
+    };
+    let widened = match &command.call {
+        TokenCall::Add(new) if !new.rights.is_read_only && !new.rights.patterns.is_empty() => {
+            let mut all = ask(TokenCall::List)?.into_iter();
+            all.find(|it| it.name == new.name && it.rights.is_read_only)
+        }
+        _ => None,
+    };
+    let listed = ask(command.call.clone())?;
+    if let Some(token) = widened {
+        eprintln!(
+            "warning: the secrets of token {} are no longer read-only, because --allow replaces all rights and \
+             --read-only is missing",
+            token.name
+        );
+    }
     if command.call != TokenCall::List {
         await_all_hosts(cluster);
     }

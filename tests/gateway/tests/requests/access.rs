@@ -155,6 +155,9 @@ fn secrets_are_rotated_and_revoked_at_every_host_and_survive_a_restart() {
         [[401; 3], [200; 3]]
     );
 
+    let widened = zoo.try_operate("token shop --allow farm::account/main/*");
+    assert!(String::from_utf8_lossy(&widened.stderr).contains("no longer read-only"));
+
     zoo.operate("compact");
     zoo.hosts.kill(2);
     zoo.operate("remove shop");

@@ -111,6 +111,10 @@ fn upload_with_a_wrong_checksum_or_an_operation_is_refused() {
             "Repr-Digest",
             "sha-512=:3a81oZNherrMQXNJriBBMRLm+k6JqX6iCp7u5ktV05ohkpkqJ0/BqDa6PCOj/uu9RU1EI2Q86A4qmslPpUyknw==:",
         ),
+        (
+            "Content-Digest",
+            "sha256=:ungWv48Bz+pBQUDeXa4iI7ADYaOWF3qctBD/YfIAFa0=:",
+        ),
         ("Digest", "SHA=qZk+NkcGgWq6PiVxeFDCbJzQ2J0="),
     ] {
         assert_eq!(put(&zoo, "abc").header(name, value).repeat().status, 204);
@@ -124,6 +128,12 @@ fn upload_with_a_wrong_checksum_or_an_operation_is_refused() {
         .header("Content-MD5", "900150983cd24fb0d6963f7d28e17f72")
         .repeat()
         .says(400, "bad_checksum", "Base64");
+    for value in ["sha256:ba7816bf", "ba7816bf", "kAFQmDzST7DWlj99KOF/cg=="] {
+        put(&zoo, "abd")
+            .header("Content-Digest", value)
+            .repeat()
+            .says(400, "bad_checksum", "the form");
+    }
     zoo.at(0, "PUT /blobs/files/a?x&op=append")
         .body("d")
         .send()

@@ -218,6 +218,11 @@ fn certificate_is_replaced_without_a_restart() {
     until("the new certificate", || trusts("new").then_some(()));
     // From 2050 on, certificates have another form of time.
     assert_eq!(days_left(), 20_000);
+    succeeded(run(
+        "openssl x509 -in new.crt -key new.key -days 0 -out expired.crt",
+    ));
+    install("expired.crt", "tls.crt");
+    hosts.wait_for_log("the new one has expired");
     succeeded(run(&format!(
         "curl -sSf --tls-max 1.2 --cacert new.crt https://{address}/ready"
     )));

@@ -27,9 +27,9 @@ impl Hasher {
     fn named(algorithm: &str) -> Option<(Self, usize)> {
         let sha = match algorithm {
             "md5" => return Some((Self::Md5(md5::Context::new()), 16)),
-            "sha" => &SHA1_FOR_LEGACY_USE_ONLY,
-            "sha-256" => &SHA256,
-            "sha-512" => &SHA512,
+            "sha" | "sha1" | "sha-1" => &SHA1_FOR_LEGACY_USE_ONLY,
+            "sha-256" | "sha256" => &SHA256,
+            "sha-512" | "sha512" => &SHA512,
             _ => return None,
         };
         Some((Self::Sha(Box::new(Context::new(sha))), sha.output_len()))
@@ -49,6 +49,10 @@ impl Checksums {
                     };
                     let algorithm = algorithm.trim().to_ascii_lowercase();
                     let Some((hasher, length)) = Hasher::named(&algorithm) else {
+                        if !algorithm.is_empty() && value.trim().trim_matches('=').is_empty() {
+                            let detail = format!("`{name}` must have the form `sha-256=:BASE64:`");
+                            return Err(Problem::new(problem::BAD_CHECKSUM, detail));
+                        }
                         continue;
                     };
                     let value = value
