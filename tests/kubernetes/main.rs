@@ -113,6 +113,17 @@ impl Ledger {
             .kubectl(&format!("scale statefulset ledger --replicas {count}"));
     }
 
+    /// Scales three pods down to one. The last pod keeps the quorum, until it is deleted by force.
+    fn force_down_to_one_pod(&self) {
+        self.scale(1);
+        self.wait_for_pods_to_end("pod/ledger-1");
+        until("the quorum of two pods", PATIENCE, || {
+            self.kernel(2, "status --ready")
+        });
+        self.node.kubectl("delete pod ledger-2 --now");
+        self.wait_for_pods_to_end("pod/ledger-2");
+    }
+
     fn wait_for_pods_to_end(&self, pods: &str) {
         self.node
             .kubectl(&format!("wait --for delete --timeout 2m {pods}"));
@@ -222,8 +233,7 @@ fn scale_in_both_directions(ledger: &mut Ledger) {
     ledger.book();
 
     // Too far, and then back to a host that was removed.
-    ledger.scale(1);
-    ledger.wait_for_pods_to_end("pod/ledger-1 pod/ledger-2");
+    ledger.force_down_to_one_pod();
     assert_eq!(ledger.kernel(0, "status --ready"), None);
     ledger.scale(4);
     ledger.wait_for_hosts(4);

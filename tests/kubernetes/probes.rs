@@ -56,8 +56,7 @@ fn pods_serve_through_rollouts_and_failures_and_keep_their_quorum() {
     node.kubectl("rollout status statefulset ledger --timeout 4m");
 
     ledger.wait_for_hosts(3);
-    ledger.scale(1);
-    ledger.wait_for_pods_to_end("pod/ledger-1 pod/ledger-2");
+    ledger.force_down_to_one_pod();
     assert_eq!(ledger.kernel(0, "status --ready"), None);
     assert!(ledger.kernel(0, "status --serving").is_some() && node.attempt(PAGE).is_some());
 }
