@@ -113,14 +113,14 @@ impl Ledger {
             .kubectl(&format!("scale statefulset ledger --replicas {count}"));
     }
 
-    /// Scales three pods down to one. The last pod keeps the quorum, until it is deleted by force.
+    /// Scales three pods down to one. The last pod keeps the quorum, until its wait is cancelled.
     fn force_down_to_one_pod(&self) {
         self.scale(1);
         self.wait_for_pods_to_end("pod/ledger-1");
         until("the quorum of two pods", PATIENCE, || {
             self.kernel(2, "status --ready")
         });
-        self.node.kubectl("delete pod ledger-2 --now");
+        self.kernel(2, "prestop --cancel").unwrap();
         self.wait_for_pods_to_end("pod/ledger-2");
     }
 

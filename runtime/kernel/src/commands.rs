@@ -54,7 +54,7 @@ use hosts::{first_host, join, run};
 pub use keys::{ClientKey, admit, list as list_keys, rotate};
 pub use load::{Load, load};
 pub use operator::{Operator, keygen, renew};
-pub use probes::prestop;
+pub use probes::{cancel_prestop, prestop};
 pub use rebalance::rebalance;
 pub use request_ids::set_request_ids;
 pub use reset_clock::reset_clock;
@@ -145,6 +145,8 @@ pub enum Command {
     Check(Check, PathBuf),
     /// Wait until the host with this data folder can be stopped without harm.
     Prestop(PathBuf),
+    /// End that wait.
+    CancelPrestop(PathBuf),
     /// Write a backup.
     Backup {
         /// The file to write.
@@ -380,6 +382,9 @@ fn convert(program: &str, matches: &ArgMatches) -> Result<Command, String> {
                 mebibytes.ok_or(format!("{text}: not a number of MiB from 1 to {most}"))?;
             let server = positional(matches, "SERVER")?.to_owned();
             Command::RequestIds(server, mebibytes, cluster(matches)?)
+        }
+        "prestop" if is_set(matches, "cancel") => {
+            Command::CancelPrestop(required(matches, "data")?.into())
         }
         "prestop" => Command::Prestop(required(matches, "data")?.into()),
         "token" => Command::Token(tokens::convert(matches)?, cluster(matches)?),

@@ -20,3 +20,11 @@ pub(crate) fn is_announced(data: &Path) -> bool {
     File::open(data.join(FILE))
         .is_ok_and(|it| matches!(it.try_lock_shared(), Err(TryLockError::WouldBlock)))
 }
+
+/// Ends the announcement. The process that has made it notices that, and stops waiting.
+pub(crate) fn cancel(data: &Path) -> io::Result<()> {
+    if !is_announced(data) {
+        return Err(io::Error::other("no `prestop` is running"));
+    }
+    std::fs::remove_file(data.join(FILE))
+}

@@ -44,8 +44,8 @@ spec:
       annotations: {prometheus.io/scrape: "true", prometheus.io/port: "<metrics>"}
     spec:
       <pod>
-      # A pod stops within seconds, unless a server needs it for its quorum. Then it waits, for up to a year.
-      terminationGracePeriodSeconds: 31536000
+      # A pod stops within seconds, unless a server needs it for its quorum. Then it waits, for up to an hour.
+      terminationGracePeriodSeconds: 3600
       topologySpreadConstraints:
         - topologyKey: kubernetes.io/hostname
           maxSkew: 1

@@ -130,7 +130,8 @@ pub fn prestop(data: &Path) {
         eprintln!("warning: cannot tell the host that it will stop: {why}");
     }
     let (mut last, mut clear_polls) = (String::new(), 0);
-    while clear_polls < CLEAR_POLLS {
+    let is_cancelled = || matches!(announcement, Some(Ok(_))) && !stopping::is_announced(data);
+    while clear_polls < CLEAR_POLLS && !is_cancelled() {
         std::thread::sleep(POLL_INTERVAL);
         clear_polls += 1;
         if let Some(why) = cluster_status(data)
@@ -143,4 +144,12 @@ pub fn prestop(data: &Path) {
             (last, clear_polls) = (why, 0);
         }
     }
+}
+
+/// Ends the wait of a running [`prestop`]. Kubernetes does not interrupt it when a pod is deleted again.
+///
+/// # Errors
+/// Fails if none is running, or if the data folder cannot be changed.
+pub fn cancel_prestop(data: &Path) -> Result<(), String> {
+    stopping::cancel(data).map_err(|why| format!("{}: {why}", data.display()))
 }

@@ -319,11 +319,17 @@ fn status() -> Command {
 
 fn prestop() -> Command {
     let about = "Wait until this host can be stopped without the loss of a quorum";
-    admin_command("prestop", about, &["BIN kernel prestop --data FOLDER"])
-        .arg(data().required(true))
-        .after_help(
-            "It then waits for another 5 s, in which a load balancer can stop using the host.",
-        )
+    admin_command(
+        "prestop",
+        about,
+        &["BIN kernel prestop --data FOLDER [--cancel]"],
+    )
+    .arg(data().required(true))
+    .arg(switch(
+        "cancel",
+        "End the wait of a running `prestop`, even if that costs a quorum",
+    ))
+    .after_help("It waits for at least 6 s, in which a load balancer can stop using the host.")
 }
 
 fn backup() -> Command {

@@ -100,6 +100,10 @@ fn degraded_cluster_can_be_stopped_as_a_whole() {
     let mut zoo = Zoo::with([ZOO; 3], "shelf");
     (0..2).for_each(|host| await_success(&zoo, host, "status --serving"));
     zoo.hosts.kill(2);
+    let mut cancelled = waiting_prestop(&zoo, 1);
+    succeeded(run(&zoo, 1, "prestop --cancel"));
+    assert!(cancelled.wait_for_exit().success());
+    assert_refused(run(&zoo, 1, "prestop --cancel"), "no `prestop` is running");
     // A command that has been killed does not count.
     drop(waiting_prestop(&zoo, 1));
     let mut first = waiting_prestop(&zoo, 0);
