@@ -55,6 +55,11 @@ fn pods_serve_through_rollouts_and_failures_and_keep_their_quorum() {
     });
     node.kubectl("rollout status statefulset ledger --timeout 4m");
 
+    // The kubelet no longer probes a pod that is being deleted, so the hook must kill a frozen host.
+    ledger.wait_for_hosts(3);
+    node.freeze("ledger-2");
+    node.kubectl("delete pod ledger-2 --timeout 4m");
+
     ledger.wait_for_hosts(3);
     ledger.force_down_to_one_pod();
     assert_eq!(ledger.kernel(0, "status --ready"), None);

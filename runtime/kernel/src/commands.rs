@@ -54,7 +54,7 @@ use hosts::{first_host, join, run};
 pub use keys::{ClientKey, admit, list as list_keys, rotate};
 pub use load::{Load, load};
 pub use operator::{Operator, keygen, renew};
-pub use probes::{cancel_prestop, prestop};
+pub use probes::Prestop;
 pub use rebalance::rebalance;
 pub use request_ids::set_request_ids;
 pub use reset_clock::reset_clock;
@@ -144,9 +144,7 @@ pub enum Command {
     /// Check the host with this data folder.
     Check(Check, PathBuf),
     /// Wait until the host with this data folder can be stopped without harm.
-    Prestop(PathBuf),
-    /// End that wait.
-    CancelPrestop(PathBuf),
+    Prestop(Prestop, PathBuf),
     /// Write a backup.
     Backup {
         /// The file to write.
@@ -383,10 +381,7 @@ fn convert(program: &str, matches: &ArgMatches) -> Result<Command, String> {
             let server = positional(matches, "SERVER")?.to_owned();
             Command::RequestIds(server, mebibytes, cluster(matches)?)
         }
-        "prestop" if is_set(matches, "cancel") => {
-            Command::CancelPrestop(required(matches, "data")?.into())
-        }
-        "prestop" => Command::Prestop(required(matches, "data")?.into()),
+        "prestop" => Command::Prestop(prestop(matches)?, required(matches, "data")?.into()),
         "token" => Command::Token(tokens::convert(matches)?, cluster(matches)?),
         "keys" if is_set(matches, "json") => Command::Keys(cluster(matches)?, Shown::Json),
         "keys" => Command::Keys(cluster(matches)?, Shown::Text),
@@ -401,15 +396,27 @@ fn convert(program: &str, matches: &ArgMatches) -> Result<Command, String> {
     })
 }
 
+fn prestop(matches: &ArgMatches) -> Result<Prestop, String> {
+    Ok(match seconds(matches, "kill-after")? {
+        _ if is_set(matches, "cancel") => Prestop::Cancel,
+        Some(limit) if is_set(matches, "watchdog") => Prestop::Watch(limit),
+        limit => Prestop::Wait(limit),
+    })
+}
+
 fn wait(matches: &ArgMatches) -> Result<Option<Duration>, String> {
+    seconds(matches, "wait")
+}
+
+fn seconds(matches: &ArgMatches, name: &str) -> Result<Option<Duration>, String> {
     let parse = |text: &str| match text.parse::<NonZero<u32>>() {
         Ok(seconds) => Ok(Duration::from_secs(seconds.get().into())),
         Err(_) => Err(format!(
-            "--wait {text}: not a whole number of seconds from 1 to {}",
+            "--{name} {text}: not a whole number of seconds from 1 to {}",
             u32::MAX
         )),
     };
-    value(matches, "wait").map(parse).transpose()
+    value(matches, name).map(parse).transpose()
 }
 
 fn backup_options(matches: &ArgMatches) -> Result<BackupOptions, String> {

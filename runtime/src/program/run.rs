@@ -192,14 +192,7 @@ fn kernel(program: &'static Program, arguments: &[String]) -> i32 {
             finish("kernel status", status.map(|text| help::print(&text)))
         }
         Command::Check(check, data) => finish("kernel status", check.run(&data).map(|()| 0)),
-        Command::CancelPrestop(data) => finish(
-            "kernel prestop",
-            commands::cancel_prestop(&data).map(|()| 0),
-        ),
-        Command::Prestop(data) => {
-            commands::prestop(&data);
-            0
-        }
+        Command::Prestop(what, data) => finish("kernel prestop", what.run(&data).map(|()| 0)),
         Command::Backup {
             file,
             cluster,

@@ -10,7 +10,7 @@
 //! | `exposed` | the methods that gateways have exposed here |
 //! | `removed` | present if the cluster has removed the host |
 //! | `next-key` | a new private key, until the host's next start |
-//! | `serving`, `stopping` | used by the probes of an orchestrator |
+//! | `serving` | used by the readiness probe of an orchestrator |
 //! | `shared` | the [log that the replicas share](super::shared) |
 //! | `server-N` | the log of one replica |
 //! | `damaged` | the files of replicas before their repair |

@@ -44,8 +44,10 @@ spec:
       annotations: {prometheus.io/scrape: "true", prometheus.io/port: "<metrics>"}
     spec:
       <pod>
-      # A pod stops within seconds, unless a server needs it for its quorum. Then it waits, for up to an hour.
-      terminationGracePeriodSeconds: 3600
+      # A pod stops within seconds, unless a server needs it for its quorum. Then it waits, for up to a year.
+      terminationGracePeriodSeconds: 31536000
+      # The preStop hook could not kill a frozen host that is process 1.
+      shareProcessNamespace: true
       topologySpreadConstraints:
         - topologyKey: kubernetes.io/hostname
           maxSkew: 1
@@ -103,7 +105,7 @@ spec:
           lifecycle:
             preStop:
               exec:
-                command: [/<program>, kernel, prestop, --data, /data/host]
+                command: [/<program>, kernel, prestop, --kill-after=60, --data, /data/host]
           volumeMounts:
             <mounts>
             - {name: data, mountPath: /data}

@@ -123,15 +123,49 @@ pub(super) fn serving(data: &Path) -> Result<(), CommandError> {
     Ok(())
 }
 
-/// Waits until no server needs the host, and load balancers have stopped sending it requests.
-pub fn prestop(data: &Path) {
+/// What `kernel prestop` does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Prestop {
+    /// Wait until no server needs the host, and load balancers have stopped sending it requests. With a limit, kill
+    /// the host if it is still running that long after the wait.
+    Wait(Option<Duration>),
+    /// Enforce that limit, in a process that outlives the hook.
+    Watch(Duration),
+    /// End the wait. Kubernetes does not interrupt it when a pod is deleted again.
+    Cancel,
+}
+
+impl Prestop {
+    /// Runs the command for the host with this data folder.
+    ///
+    /// # Errors
+    /// Fails if there is no wait to cancel, or if a process cannot be signalled.
+    pub fn run(self, data: &Path) -> Result<(), String> {
+        let outcome = match self {
+            Self::Wait(limit) => {
+                wait_until_unneeded(data, limit);
+                Ok(())
+            }
+            Self::Watch(limit) => stopping::watch(data, limit),
+            Self::Cancel => stopping::cancel(data),
+        };
+        outcome.map_err(|why| format!("{}: {why}", data.display()))
+    }
+}
+
+/// Never fails, because Kubernetes stops a host at once if its hook does.
+fn wait_until_unneeded(data: &Path, limit: Option<Duration>) {
+    let watchdog = limit.map(|it| stopping::start_watchdog(data, it));
+    if let Some(Err(why)) = &watchdog {
+        eprintln!("warning: --kill-after has no effect: {why}");
+    }
     let announcement = is_member(data).then(|| stopping::announce(data));
     if let Some(Err(why)) = &announcement {
         eprintln!("warning: cannot tell the host that it will stop: {why}");
     }
     let (mut last, mut clear_polls) = (String::new(), 0);
-    let is_cancelled = || matches!(announcement, Some(Ok(_))) && !stopping::is_announced(data);
-    while clear_polls < CLEAR_POLLS && !is_cancelled() {
+    while clear_polls < CLEAR_POLLS {
         std::thread::sleep(POLL_INTERVAL);
         clear_polls += 1;
         if let Some(why) = cluster_status(data)
@@ -144,12 +178,4 @@ pub fn prestop(data: &Path) {
             (last, clear_polls) = (why, 0);
         }
     }
-}
-
-/// Ends the wait of a running [`prestop`]. Kubernetes does not interrupt it when a pod is deleted again.
-///
-/// # Errors
-/// Fails if none is running, or if the data folder cannot be changed.
-pub fn cancel_prestop(data: &Path) -> Result<(), String> {
-    stopping::cancel(data).map_err(|why| format!("{}: {why}", data.display()))
 }

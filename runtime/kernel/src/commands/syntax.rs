@@ -319,17 +319,15 @@ fn status() -> Command {
 
 fn prestop() -> Command {
     let about = "Wait until this host can be stopped without the loss of a quorum";
-    admin_command(
-        "prestop",
-        about,
-        &["BIN kernel prestop --data FOLDER [--cancel]"],
-    )
-    .arg(data().required(true))
-    .arg(switch(
-        "cancel",
-        "End the wait of a running `prestop`, even if that costs a quorum",
-    ))
-    .after_help("It waits for at least 6 s, in which a load balancer can stop using the host.")
+    let form = "BIN kernel prestop --data FOLDER [--kill-after SECONDS | --cancel]";
+    let kill_after = "Kill the host if it is still running this long after the wait";
+    let cancel = "End the wait of a running `prestop`, even if that costs a quorum";
+    admin_command("prestop", about, &[form])
+        .arg(data().required(true))
+        .arg(option("kill-after", "SECONDS", kill_after))
+        .arg(switch("cancel", cancel).conflicts_with("kill-after"))
+        .arg(switch("watchdog", "").requires("kill-after").hide(true))
+        .after_help("It waits for at least 6 s, in which a load balancer can stop using the host.")
 }
 
 fn backup() -> Command {

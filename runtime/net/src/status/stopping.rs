@@ -9,6 +9,8 @@ impl ClusterStatus {
     #[doc(hidden)]
     #[must_use]
     pub fn need_for(&self, host: HostId) -> Option<String> {
+        // A frozen host is of no use, and would wait for its own return.
+        self.answer(host)?;
         // If the whole cluster is being stopped, its missing hosts will not return.
         if self.answered.iter().all(|(id, _)| self.is_stopping(*id)) {
             return None;
@@ -164,6 +166,9 @@ mod tests {
                 rebuilt_fragments: 0,
             });
             assert_eq!(needed(&status), expected);
+            status.answered.remove(0);
+            status.hosts[0].alive = false;
+            assert_eq!(status.need_for(HostId(0)), None);
         }
     }
 }

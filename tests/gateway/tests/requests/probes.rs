@@ -3,6 +3,7 @@
 use crate::hosts::{ZOO, Zoo, assert_refused, succeeded};
 use cmsl_harness::{Process, Signal, until};
 use std::net::TcpListener;
+use std::os::unix::process::ExitStatusExt;
 use std::process::{Command, Output};
 
 fn command(zoo: &Zoo, host: usize, words: &str) -> Command {
@@ -86,8 +87,12 @@ fn checks_depend_on_other_hosts_only_after_a_start_and_before_a_stop() {
 
 /// Starts `prestop`, and returns once it waits for the third host.
 fn waiting_prestop(zoo: &Zoo, host: usize) -> Process {
+    waiting_prestop_with(zoo, host, "prestop")
+}
+
+fn waiting_prestop_with(zoo: &Zoo, host: usize, words: &str) -> Process {
     let log = zoo.hosts.folder.path().join(format!("prestop{host}"));
-    let prestop = Process::spawn_logged(&mut command(zoo, host, "prestop"), &log);
+    let prestop = Process::spawn_logged(&mut command(zoo, host, words), &log);
     until("the wait", || {
         prestop.log().contains("until host3 is back").then_some(())
     });
@@ -102,7 +107,7 @@ fn degraded_cluster_can_be_stopped_as_a_whole() {
     zoo.hosts.kill(2);
     let mut cancelled = waiting_prestop(&zoo, 1);
     succeeded(run(&zoo, 1, "prestop --cancel"));
-    assert!(cancelled.wait_for_exit().success());
+    assert_eq!(cancelled.wait_for_exit().signal(), Some(15));
     assert_refused(run(&zoo, 1, "prestop --cancel"), "no `prestop` is running");
     // A command that has been killed does not count.
     drop(waiting_prestop(&zoo, 1));
@@ -111,6 +116,27 @@ fn degraded_cluster_can_be_stopped_as_a_whole() {
     assert!(first.wait_for_exit().success());
     zoo.hosts.stop(&[0], Signal::TERM);
     assert!(second.wait_for_exit().success());
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn frozen_host_is_killed_once_the_wait_has_ended() {
+    let mut zoo = Zoo::with([ZOO; 3], "shelf");
+    (0..2).for_each(|host| await_success(&zoo, host, "status --serving"));
+    zoo.hosts.kill(2);
+    let mut waiting = waiting_prestop_with(&zoo, 0, "prestop --kill-after 1");
+    // Polls that find the server unavailable do not end the wait, if the other host only stalls.
+    zoo.hosts.signal(1, Signal::STOP);
+    assert!(!run(&zoo, 0, "status --ready").status.success());
+    zoo.hosts.signal(1, Signal::CONT);
+    await_success(&zoo, 0, "status --ready");
+    assert!(waiting.is_running());
+
+    zoo.hosts.signal(0, Signal::STOP);
+    assert!(waiting.wait_for_exit().success());
+    let lock = std::fs::File::open(zoo.hosts.data(0).join("lock")).unwrap();
+    until("the end of the host", || lock.try_lock().ok());
+    succeeded(run(&zoo, 1, "status --alive"));
 }
 
 #[test]
