@@ -39,7 +39,6 @@ pub struct BlobRun {
 #[derive(Default)]
 struct Board {
     history: History,
-    tags: tags::Ledger,
     violation: Option<String>,
     lines: Vec<(Duration, String)>,
     counts: BTreeMap<&'static str, u64>,

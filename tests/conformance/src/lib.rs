@@ -23,6 +23,7 @@ mod protocols;
 mod run;
 #[cfg(test)]
 mod schedules;
+mod tagged_blob;
 mod versions;
 
 pub use blobs::{BlobRun, run_blobs};

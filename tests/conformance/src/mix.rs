@@ -19,6 +19,7 @@ mod purses;
 mod rounds;
 mod route;
 mod scenes;
+mod tags;
 mod teller;
 mod upgrade;
 

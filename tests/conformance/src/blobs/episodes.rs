@@ -7,6 +7,7 @@ use super::audit::{self, await_health};
 use super::clients::{self, BLOBS, Session};
 use super::history::{Call, Outcome};
 use super::{CLIENT_MACHINES, Run, Step, tags};
+use crate::tagged_blob::TaggedBlob;
 use cmsl_runtime::blob::{Command, Fragment, Name, Reply};
 use cmsl_runtime::identity::HostId;
 use cmsl_runtime::kernel::backup::MemoryBackup;
@@ -53,12 +54,13 @@ pub(super) fn play(run: &Run) -> Step {
     let content = (0..COLD_STRIPES * run.layout.stripe_bytes()).map(|_| random.bits() as u8);
     Session::new(run).perform(BLOBS, Call::Write(0, content.collect()), false);
     audit::watch(run);
+    let tagged = TaggedBlob::new(&run.cluster, run.store);
     let mut previous = Duration::ZERO;
     for _ in 0..3 {
         let began = run.cluster.elapsed();
         clients::start(run, client_machines(run).chain(run.machines().take(2)));
         if run.uses_tags {
-            tags::start(run, client_machines(run));
+            tags::start(run, &tagged, client_machines(run));
         }
         world::sleep(seconds(0.6, random));
         let (name, episode) = EPISODES[random.below(EPISODES.len() as u64) as usize];
@@ -75,7 +77,7 @@ pub(super) fn play(run: &Run) -> Step {
         board.round += 1;
     }
     if run.uses_tags {
-        tags::check(run)?;
+        tags::check(run, &tagged)?;
     }
     if random.one_in(3) {
         return restore(run);

@@ -45,10 +45,12 @@ pub(super) enum Ingredient {
     Plain,
     /// Atomic blocks move money between the keys of a keyed server.
     Blocks,
+    /// Clients replace a blob on condition that its tag is unchanged.
+    Tags,
 }
 
 /// Each ingredient, its name, and the percentage of seeds that choose it.
-const TABLE: [(Ingredient, &str, u64); 25] = [
+const TABLE: [(Ingredient, &str, u64); 26] = [
     (Ingredient::Protocols, "protocols", 50),
     (Ingredient::Byzantine, "byzantine", 6),
     (Ingredient::Nested, "nested", 80),
@@ -74,15 +76,17 @@ const TABLE: [(Ingredient, &str, u64); 25] = [
     (Ingredient::Abandon, "abandon", 30),
     (Ingredient::Plain, "plain", 70),
     (Ingredient::Blocks, "blocks", 50),
+    (Ingredient::Tags, "tags", 50),
 ];
 
 /// The ingredients that have no effect without another.
-const NEEDS: [(Ingredient, Ingredient); 8] = [
+const NEEDS: [(Ingredient, Ingredient); 9] = [
     (Ingredient::Plain, Ingredient::Byzantine),
     (Ingredient::Callbacks, Ingredient::Nested),
     (Ingredient::SlowTimers, Ingredient::Timers),
     (Ingredient::Cycles, Ingredient::Nested),
     (Ingredient::LargeReads, Ingredient::Blobs),
+    (Ingredient::Tags, Ingredient::Blobs),
     (Ingredient::EditedTimers, Ingredient::Timers),
     (Ingredient::EditedTimers, Ingredient::Upgrade),
     (Ingredient::EditedCondition, Ingredient::Upgrade),

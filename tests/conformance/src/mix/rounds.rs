@@ -9,7 +9,7 @@ use super::ingredients::{Ingredient, Ingredients};
 use super::route::{Hop, Way, encode, pick};
 use super::scenes::SCENES;
 use super::teller::Teller;
-use super::{Bank, Traffic, customers, kiosks, purses, upgrade};
+use super::{Bank, Traffic, customers, kiosks, purses, tags, upgrade};
 use crate::episodes::{byzantine, clocks, folders, hosts, load};
 use crate::operator::{Operator, SECOND, Step};
 use cmsl_runtime::value::Text;
@@ -38,6 +38,10 @@ pub(super) fn play(operator: &mut Operator, mix: Ingredients) -> Step {
     let bank = &open(operator, mix)?;
     let orders = standing_orders(operator, bank)?;
     customers::start(bank);
+    let tagged = bank
+        .has(Ingredient::Tags)
+        .then(|| tags::start(operator, bank))
+        .transpose()?;
     let enabled = PROCEDURES.iter().filter(|(it, _)| bank.has(*it));
     let mut procedures = Vec::from_iter(enabled.map(|(_, it)| *it).chain([Procedure::Nothing]));
     procedures.sort_by_cached_key(|_| operator.random.bits());
@@ -54,6 +58,9 @@ pub(super) fn play(operator: &mut Operator, mix: Ingredients) -> Step {
         expect_answers(operator, bank)?;
         expect_orders_to_run(operator, bank, &orders)?;
         purses::audit(operator, bank)?;
+        if let Some(blob) = &tagged {
+            tags::audit(operator, bank, blob)?;
+        }
         if bank.has(Ingredient::Plain) {
             kiosks::expect_service(operator, bank)?;
         }
