@@ -311,6 +311,12 @@ fn atomic_blocks_work_with_other_features() {
 
 #[test]
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn conditional_writes_survive_an_upgrade_and_a_restore() {
+    assert_mix_conforms(1, &"blobs,tags,upgrade,restore".parse().unwrap());
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn deadlocks_are_broken_where_all_replicas_execute() {
     for mix in ["protocols,nested,cycles", "byzantine,nested,cycles"] {
         assert_mix_conforms(1, &mix.parse().unwrap());

@@ -127,7 +127,9 @@ fn frozen_host_is_killed_once_the_wait_has_ended() {
     let mut waiting = waiting_prestop_with(&zoo, 0, "prestop --kill-after 1");
     // Polls that find the server unavailable do not end the wait, if the other host only stalls.
     zoo.hosts.signal(1, Signal::STOP);
-    assert!(!run(&zoo, 0, "status --ready").status.success());
+    until("the loss of the quorum", || {
+        (!run(&zoo, 0, "status --ready").status.success()).then_some(())
+    });
     zoo.hosts.signal(1, Signal::CONT);
     await_success(&zoo, 0, "status --ready");
     assert!(waiting.is_running());
