@@ -319,14 +319,15 @@ fn status() -> Command {
 
 fn prestop() -> Command {
     let about = "Wait until this host can be stopped without the loss of a quorum";
-    let form = "BIN kernel prestop --data FOLDER [--kill-after SECONDS | --cancel]";
+    let form = "BIN kernel prestop --data FOLDER [--kill-after SECONDS [--watchdog] | --cancel]";
     let kill_after = "Kill the host if it is still running this long after the wait";
     let cancel = "End the wait of a running `prestop`, even if that costs a quorum";
+    let watchdog = "Wait for the end of standard input instead; --kill-after starts this";
     admin_command("prestop", about, &[form])
         .arg(data().required(true))
         .arg(option("kill-after", "SECONDS", kill_after))
         .arg(switch("cancel", cancel).conflicts_with("kill-after"))
-        .arg(switch("watchdog", "").requires("kill-after").hide(true))
+        .arg(switch("watchdog", watchdog).requires("kill-after"))
         .after_help("It waits for at least 6 s, in which a load balancer can stop using the host.")
 }
 
