@@ -5,10 +5,12 @@
 
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::{self, File, TryLockError};
-use std::io::{self, Read};
+use std::io::{self, Read, Write};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
+use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
+use tokio::signal::unix::{SignalKind, signal};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -23,18 +25,27 @@ pub(crate) fn is_announced(data: &Path) -> bool {
     File::open(data).is_ok_and(|it| matches!(it.try_lock_shared(), Err(TryLockError::WouldBlock)))
 }
 
-/// Ends the process that has made the announcement.
+/// Sends SIGTERM to the process that has made the announcement, which then stops waiting.
 pub(crate) fn cancel(data: &Path) -> io::Result<()> {
     match lock_holder(data) {
         Some(process) => Ok(kill_process(process, Signal::TERM)?),
         None if is_announced(data) => Err(io::Error::other(
-            "`prestop` is running as another user or in another container",
+            "`prestop` is running as another user or in another container; cancel it from there",
         )),
         None => Err(io::Error::other("no `prestop` is running")),
     }
 }
 
-/// Starts a process that runs [`watch`]. Its time starts when the returned child is dropped, or this process ends.
+/// Returns a thread that ends when this process receives the signal of [`cancel`].
+pub(crate) fn await_cancellation() -> io::Result<JoinHandle<Option<()>>> {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_io()
+        .build()?;
+    let mut terminate = runtime.block_on(async { signal(SignalKind::terminate()) })?;
+    std::thread::Builder::new().spawn(move || runtime.block_on(terminate.recv()))
+}
+
+/// Starts a process that runs [`watch`]. It does nothing unless it is passed to [`arm`].
 pub(crate) fn start_watchdog(data: &Path, limit: Duration) -> io::Result<Child> {
     Command::new(std::env::current_exe()?)
         .args(["kernel", "prestop", "--watchdog", "--kill-after"])
@@ -48,9 +59,17 @@ pub(crate) fn start_watchdog(data: &Path, limit: Duration) -> io::Result<Child> 
         .spawn()
 }
 
-/// Waits for the end of standard input, and then kills the host unless it exits within `limit`.
+/// Starts the time limit of a watchdog.
+pub(crate) fn arm(watchdog: Child) -> io::Result<()> {
+    watchdog.stdin.map_or(Ok(()), |mut it| it.write_all(b"\n"))
+}
+
+/// Waits for a byte on standard input, and then kills the host unless it exits within `limit`.
 pub(crate) fn watch(data: &Path, limit: Duration) -> io::Result<()> {
-    io::stdin().read_to_end(&mut Vec::new())?;
+    // If `prestop` was killed during its wait, a quorum may still need the host.
+    if io::stdin().read(&mut [0])? == 0 {
+        return Ok(());
+    }
     let lock = data.join("lock");
     let (host, start) = (lock_holder(&lock), Instant::now());
     // A host that has started since then is another process.

@@ -7,6 +7,7 @@ use cmsl_net::status::{self, ClusterStatus, HostStatus, ProcessStatus};
 use cmsl_net::transport::{Closed, Endpoint};
 use cmsl_storage::Folder;
 use std::path::Path;
+use std::thread::JoinHandle;
 use std::time::Duration;
 
 /// Time allowed for the host to accept a connection, and again to answer.
@@ -123,7 +124,7 @@ pub(super) fn serving(data: &Path) -> Result<(), CommandError> {
     Ok(())
 }
 
-/// What `kernel prestop` does.
+/// The mode of `kernel prestop`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Prestop {
@@ -157,15 +158,15 @@ impl Prestop {
 /// Never fails, because Kubernetes stops a host at once if its hook does.
 fn wait_until_unneeded(data: &Path, limit: Option<Duration>) {
     let watchdog = limit.map(|it| stopping::start_watchdog(data, it));
-    if let Some(Err(why)) = &watchdog {
-        eprintln!("warning: --kill-after has no effect: {why}");
-    }
+    // Without a handler, the signal still ends the wait.
+    let cancellation = stopping::await_cancellation();
+    let is_cancelled = || cancellation.as_ref().is_ok_and(JoinHandle::is_finished);
     let announcement = is_member(data).then(|| stopping::announce(data));
     if let Some(Err(why)) = &announcement {
         eprintln!("warning: cannot tell the host that it will stop: {why}");
     }
     let (mut last, mut clear_polls) = (String::new(), 0);
-    while clear_polls < CLEAR_POLLS {
+    while clear_polls < CLEAR_POLLS && !is_cancelled() {
         std::thread::sleep(POLL_INTERVAL);
         clear_polls += 1;
         if let Some(why) = cluster_status(data)
@@ -177,5 +178,8 @@ fn wait_until_unneeded(data: &Path, limit: Option<Duration>) {
             }
             (last, clear_polls) = (why, 0);
         }
+    }
+    if let Some(Err(why)) = watchdog.map(|it| it.and_then(stopping::arm)) {
+        eprintln!("warning: --kill-after has no effect: {why}");
     }
 }

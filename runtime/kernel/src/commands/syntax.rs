@@ -322,7 +322,7 @@ fn prestop() -> Command {
     let form = "BIN kernel prestop --data FOLDER [--kill-after SECONDS [--watchdog] | --cancel]";
     let kill_after = "Kill the host if it is still running this long after the wait";
     let cancel = "End the wait of a running `prestop`, even if that costs a quorum";
-    let watchdog = "Wait for the end of standard input instead; --kill-after starts this";
+    let watchdog = "Wait for a byte on standard input instead; --kill-after starts this";
     admin_command("prestop", about, &[form])
         .arg(data().required(true))
         .arg(option("kill-after", "SECONDS", kill_after))

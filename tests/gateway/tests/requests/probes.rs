@@ -3,7 +3,6 @@
 use crate::hosts::{ZOO, Zoo, assert_refused, succeeded};
 use cmsl_harness::{Process, Signal, until};
 use std::net::TcpListener;
-use std::os::unix::process::ExitStatusExt;
 use std::process::{Command, Output};
 
 fn command(zoo: &Zoo, host: usize, words: &str) -> Command {
@@ -107,7 +106,7 @@ fn degraded_cluster_can_be_stopped_as_a_whole() {
     zoo.hosts.kill(2);
     let mut cancelled = waiting_prestop(&zoo, 1);
     succeeded(run(&zoo, 1, "prestop --cancel"));
-    assert_eq!(cancelled.wait_for_exit().signal(), Some(15));
+    assert!(cancelled.wait_for_exit().success());
     assert_refused(run(&zoo, 1, "prestop --cancel"), "no `prestop` is running");
     // A command that has been killed does not count.
     drop(waiting_prestop(&zoo, 1));
@@ -139,6 +138,16 @@ fn frozen_host_is_killed_once_the_wait_has_ended() {
     let lock = std::fs::File::open(zoo.hosts.data(0).join("lock")).unwrap();
     until("the end of the host", || lock.try_lock().ok());
     succeeded(run(&zoo, 1, "status --alive"));
+}
+
+/// A kubelet that restarts may kill the hook, and runs it again later.
+#[test]
+fn watchdog_of_an_interrupted_wait_spares_the_host() {
+    let zoo = Zoo::with([ZOO; 3], "shelf");
+    await_success(&zoo, 0, "status --serving");
+    // Its input ends without a word, as it does when `prestop` is killed.
+    succeeded(run(&zoo, 0, "prestop --kill-after 1 --watchdog"));
+    succeeded(run(&zoo, 0, "status --alive"));
 }
 
 #[test]
