@@ -278,6 +278,18 @@ pub(crate) fn parse_static_host(
     })
 }
 
+/// Returns the data folder, if these arguments of a program start a host. Reads no files.
+fn data_of_host(arguments: &[String]) -> Option<String> {
+    let (_, arguments) = arguments.split_first().filter(|it| it.0 == "kernel")?;
+    let matches = arguments::matches(&syntax::kernel(), arguments).ok()?;
+    let host = match matches.subcommand() {
+        None => &matches,
+        Some(("init" | "run" | "join" | "restore", matches)) => matches,
+        Some(_) => return None,
+    };
+    value(host, "data").map(str::to_owned)
+}
+
 fn convert(program: &str, matches: &ArgMatches) -> Result<Command, String> {
     let host = |options: KernelOptions| Command::Host(Box::new(options));
     let Some((name, matches)) = matches.subcommand() else {

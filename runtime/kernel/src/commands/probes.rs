@@ -148,7 +148,7 @@ impl Prestop {
                 wait_until_unneeded(data, limit);
                 Ok(())
             }
-            Self::Watch(limit) => stopping::watch(data, limit),
+            Self::Watch(limit) => stopping::watch(data, limit, super::data_of_host),
             Self::Cancel => stopping::cancel(data),
         };
         outcome.map_err(|why| format!("{}: {why}", data.display()))

@@ -33,6 +33,23 @@ fn definition_is_consistent() {
 }
 
 #[test]
+fn only_a_command_that_runs_a_host_counts_as_one() {
+    for (line, data) in [
+        ("kernel --name a --listen :0 --data=d", Some("d")),
+        ("kernel --name a --listen :0 --volatile", None),
+        ("kernel init --listen :0 --data d", Some("d")),
+        ("kernel restore file --listen :0 --data d", Some("d")),
+        ("kernel run --data d", Some("d")),
+        ("kernel status --alive --data d", None),
+        ("kernel prestop --data d", None),
+        ("kernel backup file --data d", None),
+        ("other run --data d", None),
+    ] {
+        assert_eq!(data_of_host(&words(line)).as_deref(), data, "{line}");
+    }
+}
+
+#[test]
 fn each_subcommand_has_its_own_help() {
     for command in syntax::kernel().get_subcommands() {
         let name = command.get_name();

@@ -3,6 +3,7 @@
 use crate::hosts::{ZOO, Zoo, assert_refused, succeeded};
 use cmsl_harness::{Process, Signal, until};
 use std::net::TcpListener;
+use std::os::unix::process::ExitStatusExt;
 use std::process::{Command, Output};
 
 fn command(zoo: &Zoo, host: usize, words: &str) -> Command {
@@ -138,6 +139,26 @@ fn frozen_host_is_killed_once_the_wait_has_ended() {
     let lock = std::fs::File::open(zoo.hosts.data(0).join("lock")).unwrap();
     until("the end of the host", || lock.try_lock().ok());
     succeeded(run(&zoo, 1, "status --alive"));
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn host_that_is_stuck_before_it_opens_its_data_is_killed() {
+    let folder = tempfile::tempdir().unwrap();
+    // Opening a named pipe blocks until it has a writer.
+    let mut mkfifo = Command::new("mkfifo");
+    succeeded(mkfifo.arg("secret").current_dir(&folder).output().unwrap());
+    let start = |words: &str| {
+        let mut command = Command::new(ZOO);
+        Process::spawn(command.args(words.split(' ')).current_dir(&folder))
+    };
+    let host = "kernel --name a --listen 127.0.0.1:0 --peers a=127.0.0.1:0 --secret-file secret";
+    let mut stuck = start(&format!("{host} --data=./own"));
+    let mut other = start(&format!("{host} --data other"));
+    let mut prestop = start("kernel prestop --kill-after 1 --data own");
+    assert!(prestop.wait_for_exit().success());
+    assert_eq!(stuck.wait_for_exit().signal(), Some(Signal::KILL.as_raw()));
+    assert!(other.is_running() && !folder.path().join("own").exists());
 }
 
 /// A kubelet that restarts may kill the hook, and runs it again later.
