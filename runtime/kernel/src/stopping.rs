@@ -25,10 +25,11 @@ pub(crate) fn is_announced(data: &Path) -> bool {
     File::open(data).is_ok_and(|it| matches!(it.try_lock_shared(), Err(TryLockError::WouldBlock)))
 }
 
-/// Sends SIGTERM to the process that has made the announcement, which then stops waiting.
+/// Signals the process that has made the announcement, which then stops waiting. The signal is not SIGTERM, because
+/// whoever sends that has not agreed to the loss of a quorum.
 pub(crate) fn cancel(data: &Path) -> io::Result<()> {
     match lock_holder(data) {
-        Some(process) => Ok(kill_process(process, Signal::TERM)?),
+        Some(process) => Ok(kill_process(process, Signal::USR1)?),
         None if is_announced(data) => Err(io::Error::other(
             "`prestop` is running as another user or in another container; cancel it from there",
         )),
@@ -41,8 +42,8 @@ pub(crate) fn await_cancellation() -> io::Result<JoinHandle<Option<()>>> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_io()
         .build()?;
-    let mut terminate = runtime.block_on(async { signal(SignalKind::terminate()) })?;
-    std::thread::Builder::new().spawn(move || runtime.block_on(terminate.recv()))
+    let mut cancelled = runtime.block_on(async { signal(SignalKind::user_defined1()) })?;
+    std::thread::Builder::new().spawn(move || runtime.block_on(cancelled.recv()))
 }
 
 /// Starts a process that runs [`watch`]. It does nothing unless it is passed to [`arm`].

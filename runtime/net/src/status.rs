@@ -49,6 +49,9 @@ pub use keyed::Partition;
 #[doc(hidden)]
 pub use memory::MEMORY_VERSION;
 pub use memory::{MemoryPressure, MemorySource, MemorySpace, MemoryStatus};
+pub use stopping::StopPhase;
+#[doc(hidden)]
+pub use stopping::StopWait;
 pub use stores::{Care, StoreReport, StoreStatus};
 
 /// The status of one replica, as reported by its own host.
@@ -325,8 +328,8 @@ pub struct ProcessStatus {
     pub incarnation: u64,
     /// The reason why the gateway does not listen, although the host has `--gateway`.
     pub gateway_failure: Option<String>,
-    /// Whether `kernel prestop` is running for this host.
-    pub is_stopping: bool,
+    /// The progress of a planned stop.
+    pub stop: StopPhase,
 }
 
 /// A host's progress in an upgrade to a later release.

@@ -3,12 +3,12 @@
 use super::{CommandError, own_contact};
 use crate::stopping;
 use cmsl_base::identity::{HostId, JoinState};
-use cmsl_net::status::{self, ClusterStatus, HostStatus, ProcessStatus};
+use cmsl_net::status::{self, ClusterStatus, HostStatus, ProcessStatus, StopWait};
 use cmsl_net::transport::{Closed, Endpoint};
 use cmsl_storage::Folder;
 use std::path::Path;
 use std::thread::JoinHandle;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// Time allowed for the host to accept a connection, and again to answer.
 const TIMEOUT: Duration = Duration::from_secs(4);
@@ -166,12 +166,13 @@ fn wait_until_unneeded(data: &Path, limit: Option<Duration>) {
         eprintln!("warning: cannot tell the host that it will stop: {why}");
     }
     let (mut last, mut clear_polls) = (String::new(), 0);
+    let (mut wait, start) = (StopWait::default(), Instant::now());
     while clear_polls < CLEAR_POLLS && !is_cancelled() {
         std::thread::sleep(POLL_INTERVAL);
         clear_polls += 1;
         if let Some(why) = cluster_status(data)
             .ok()
-            .and_then(|(status, own)| status.need_for(own))
+            .and_then(|(status, own)| wait.reason(&status, own, start.elapsed()))
         {
             if why != last {
                 eprintln!("waiting: {why}");

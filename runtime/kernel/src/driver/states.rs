@@ -9,7 +9,7 @@ use crate::stopping;
 use cmsl_base::sorted::Sort;
 use cmsl_base::thread;
 use cmsl_client::message::ToClient;
-use cmsl_net::status::{HostStatus, MEMORY_VERSION};
+use cmsl_net::status::{HostStatus, MEMORY_VERSION, StopPhase};
 use std::sync::Arc;
 use std::sync::mpsc::{Sender, channel};
 use std::time::{Duration, Instant};
@@ -87,12 +87,18 @@ impl Driver {
             status.initial_hosts.clone_from(&driver.initial_hosts);
             status.main = driver.main_status();
             status.process = driver.report.get().and_then(|it| it.process.lock().clone());
-            if let (Some(process), Some(folder)) = (&mut status.process, &driver.folder) {
-                process.is_stopping = stopping::is_announced(folder.path());
-            }
+            let folder = driver.folder.as_ref();
+            let is_announced = folder.is_some_and(|it| stopping::is_announced(it.path()));
             let client = {
                 let core = driver.core.lock();
                 status.carriers = core.carriers.chosen();
+                if let Some(process) = &mut status.process {
+                    process.stop = match (core.host.is_shutting_down(), is_announced) {
+                        (true, _) => StopPhase::ShuttingDown,
+                        (false, true) => StopPhase::Announced,
+                        (false, false) => StopPhase::Running,
+                    };
+                }
                 core.clients.get(&to).cloned()
             };
             if let Some(client) = client {

@@ -44,6 +44,10 @@ impl Stopping {
 }
 
 impl Host {
+    pub(crate) fn is_shutting_down(&self) -> bool {
+        self.stopping.since.is_some()
+    }
+
     /// Starts or continues draining. Returns true once no method on any stopping host needs this
     /// host.
     pub fn drain(&mut self, now: Time, effects: &mut Vec<Effect>) -> bool {

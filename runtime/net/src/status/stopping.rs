@@ -1,44 +1,119 @@
 //! Decides whether a host may be stopped now, or whether a server needs it until other hosts have recovered.
 
-use super::{Availability, Care, ClusterStatus, ServerView};
+use super::{Availability, Care, ClusterStatus, DiskSpace, ServerView};
 use cmsl_base::identity::{CONTAINMENT_VERSION, HostId};
 use cmsl_base::replication::Quorum;
+use cmsl_base::wire_enum;
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+/// Time for which a needed host keeps waiting after another host has stopped answering without notice.
+const STALL_MAX: Duration = Duration::from_secs(300);
+
+/// The progress of a host's planned stop.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum StopPhase {
+    /// No stop is planned.
+    #[default]
+    Running,
+    /// `kernel prestop` is running for the host.
+    Announced,
+    /// The host is finishing its calls, and will then exit.
+    ShuttingDown,
+}
+
+wire_enum!(StopPhase, 1, "stop phase" { 0 => Running, 1 => Announced, 2 => ShuttingDown, });
+
+/// The wait of one host for its turn to stop.
+///
+/// If a further host stalls, a single status shows servers that have nothing left to lose. They recover when that host
+/// continues, but a state in memory does so only if the waiting host has kept its copy.
+#[derive(Debug, Default)]
+pub struct StopWait {
+    /// The hosts that answered while this one was needed, and were not about to stop.
+    staying: Vec<HostId>,
+    /// The incarnations of the hosts that have been seen to stop.
+    leaving: Vec<u64>,
+    last_need: Duration,
+}
+
+impl StopWait {
+    /// Takes the latest status, and returns the reason why `host` must keep running, if there is one.
+    pub fn reason(
+        &mut self,
+        status: &ClusterStatus,
+        host: HostId,
+        now: Duration,
+    ) -> Option<String> {
+        // A frozen host is of no use, and would wait for its own return.
+        status.answer(host)?;
+        let need = status.need_for(host);
+        for (id, view) in &status.answered {
+            let incarnation = view.process.as_ref().map(|it| it.incarnation);
+            let has_announced = incarnation.is_some_and(|it| self.leaving.contains(&it));
+            if status.phase(*id) != StopPhase::Running {
+                self.leaving.extend(incarnation.filter(|_| !has_announced));
+                self.staying.retain(|it| it != id);
+            } else if need.is_some() && !has_announced && !self.staying.contains(id) {
+                self.staying.push(*id);
+            }
+        }
+        if need.is_some() {
+            self.last_need = now;
+            return need;
+        }
+        let mut silent = self.staying.clone();
+        silent.retain(|it| status.answer(*it).is_none());
+        (!silent.is_empty() && now < self.last_need + STALL_MAX)
+            .then(|| format!("this host may be needed when {}", status.are_back(&silent)))
+    }
+}
 
 impl ClusterStatus {
-    /// Returns the reason why `host` must keep running, if there is one.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn need_for(&self, host: HostId) -> Option<String> {
-        // A frozen host is of no use, and would wait for its own return.
-        self.answer(host)?;
+    fn need_for(&self, host: HostId) -> Option<String> {
         // If the whole cluster is being stopped, its missing hosts will not return.
-        if self.answered.iter().all(|(id, _)| self.is_stopping(*id)) {
+        self.hosts_in(StopPhase::Running).next()?;
+        let mut going = Vec::from_iter(self.hosts_in(StopPhase::ShuttingDown));
+        if going.contains(&host) {
             return None;
         }
+        // Hosts with lower numbers go first, but only if they can: they may be waiting for this one to be repaired.
+        for other in self.hosts_in(StopPhase::Announced).filter(|it| *it < host) {
+            if self.need_without(other, &going).is_none() {
+                going.push(other);
+            }
+        }
+        self.need_without(host, &going)
+    }
+
+    fn need_without(&self, host: HostId, going: &[HostId]) -> Option<String> {
         let mut servers = self.servers.iter().filter(|it| self.can_recover(it));
         servers.find_map(|server| {
-            let until = self.awaited_replicas(server, host);
-            let until = until.or_else(|| self.awaited_fragments(server, host))?;
+            let until = self.awaited_replicas(server, host, going);
+            let until = until.or_else(|| self.awaited_space(server, host, going));
+            let until = until.or_else(|| self.awaited_fragments(server, host, going))?;
             Some(format!("{} needs this host until {until}", server.title()))
         })
     }
 
-    fn is_stopping(&self, host: HostId) -> bool {
+    fn phase(&self, host: HostId) -> StopPhase {
         let process = self.answer(host).and_then(|it| it.process.as_ref());
-        process.is_some_and(|it| it.is_stopping)
+        process.map_or(StopPhase::Running, |it| it.stop)
     }
 
-    /// Of several hosts that are stopped at once, those with lower numbers go first.
-    fn stopping_before(&self, host: HostId, among: &[HostId]) -> Vec<HostId> {
-        let hosts = among.iter().copied();
-        hosts
-            .filter(|it| *it < host && self.is_stopping(*it))
-            .collect()
+    /// Lists the hosts that answered and are in this phase, in the same order on every host.
+    fn hosts_in(&self, phase: StopPhase) -> impl Iterator<Item = HostId> {
+        let hosts = BTreeSet::from_iter(self.answered.iter().map(|it| it.0));
+        hosts.into_iter().filter(move |it| self.phase(*it) == phase)
+    }
+
+    fn any_of(&self, hosts: &[HostId]) -> String {
+        Vec::from_iter(hosts.iter().map(|it| self.host_name(*it))).join(" or ")
     }
 
     fn are_back(&self, hosts: &[HostId]) -> String {
-        let names = Vec::from_iter(hosts.iter().map(|it| self.host_name(*it)));
-        format!("{} is back", names.join(" or "))
+        format!("{} is back", self.any_of(hosts))
     }
 
     /// Whether the server has something to lose, and can regain its replicas while this host keeps running.
@@ -52,11 +127,14 @@ impl ClusterStatus {
             && !(is_old && drops_lost_replicas(server))
     }
 
-    fn awaited_replicas(&self, server: &ServerView, host: HostId) -> Option<String> {
-        let about = &server.about;
-        let mut counting = about.hosts.clone();
-        counting.retain(|it| !server.missing.contains(it));
-        let mut absent = self.stopping_before(host, &counting);
+    fn awaited_replicas(
+        &self,
+        server: &ServerView,
+        host: HostId,
+        going: &[HostId],
+    ) -> Option<String> {
+        let (about, counting) = (&server.about, counting(server));
+        let mut absent = common(going, &counting);
         if !counting.contains(&host) || server.effective_tolerance as usize > absent.len() {
             return None;
         }
@@ -75,9 +153,32 @@ impl ClusterStatus {
             .then(|| "its state has been copied to another host".to_owned())
     }
 
-    fn awaited_fragments(&self, server: &ServerView, host: HostId) -> Option<String> {
+    /// A durable server accepts changes only while enough of its hosts have more than their reserve of disk space.
+    fn awaited_space(&self, server: &ServerView, host: HostId, going: &[HostId]) -> Option<String> {
+        let is_short = |host: &HostId| {
+            let disk = self.answer(*host).and_then(|it| it.disk);
+            disk.is_some_and(DiskSpace::is_short)
+        };
+        let (short, others): (Vec<HostId>, Vec<HostId>) =
+            counting(server).into_iter().partition(is_short);
+        // With more short hosts, changes are refused already, and the remedy may take a restart.
+        let spare = (server.effective_tolerance as usize).checked_sub(short.len())?;
+        let is_needed = server.about.durable
+            && self.byzantine.is_none()
+            && !short.is_empty()
+            && others.contains(&host)
+            && spare <= common(going, &others).len();
+        is_needed.then(|| format!("{} has more free disk space", self.any_of(&short)))
+    }
+
+    fn awaited_fragments(
+        &self,
+        server: &ServerView,
+        host: HostId,
+        going: &[HostId],
+    ) -> Option<String> {
         let store = server.store.as_ref()?;
-        let mut absent = self.stopping_before(host, &store.holders);
+        let mut absent = common(going, &store.holders);
         let is_needed = store.check_fragments > 0 && store.survives as usize <= absent.len();
         if !is_needed || !store.holders.contains(&host) {
             return None;
@@ -95,80 +196,21 @@ impl ClusterStatus {
     }
 }
 
+/// Lists the hosts that count towards the server's quorum.
+fn counting(server: &ServerView) -> Vec<HostId> {
+    let hosts = server.about.hosts.iter().copied();
+    hosts.filter(|it| !server.missing.contains(it)).collect()
+}
+
+fn common(hosts: &[HostId], others: &[HostId]) -> Vec<HostId> {
+    let hosts = hosts.iter().copied();
+    hosts.filter(|it| others.contains(it)).collect()
+}
+
 /// Whether a restarted host leaves the server's list of hosts, until it has a new copy of the state.
 fn drops_lost_replicas(server: &ServerView) -> bool {
     !server.about.durable && server.about.protocol.quorum() == Quorum::Majority
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::status::merge::tests::report;
-    use crate::status::{ProcessStatus, StoreStatus};
-
-    fn healthy(stopping: &[u16]) -> ClusterStatus {
-        let mut reports = [
-            report(0, &[1, 2], true),
-            report(1, &[0, 2], false),
-            report(2, &[0, 1], false),
-        ];
-        for it in &mut reports {
-            it.versions.active = CONTAINMENT_VERSION;
-            let is_stopping = stopping.contains(&it.me.0);
-            it.process = Some(ProcessStatus {
-                is_stopping,
-                ..ProcessStatus::default()
-            });
-        }
-        ClusterStatus::merge(&reports)
-    }
-
-    fn needed(status: &ClusterStatus) -> Vec<u16> {
-        (0..3)
-            .filter(|it| status.need_for(HostId(*it)).is_some())
-            .collect()
-    }
-
-    #[test]
-    fn hosts_that_are_stopped_together_take_turns_unless_all_are() {
-        assert_eq!(needed(&healthy(&[])), [0; 0]);
-        assert_eq!(needed(&healthy(&[1, 2])), [2]);
-        assert_eq!(needed(&healthy(&[0, 1, 2])), [0; 0]);
-    }
-
-    #[test]
-    fn state_in_memory_must_be_copied_before_the_next_stop() {
-        let mut status = healthy(&[]);
-        let server = &mut status.servers[0];
-        (server.about.durable, server.effective_tolerance) = (false, 0);
-        server.about.hosts.pop();
-        assert_eq!(needed(&status), [0, 1]);
-        // No host is left for a third replica.
-        status.hosts.pop();
-        assert_eq!(needed(&status), [0; 0]);
-    }
-
-    #[test]
-    fn fragments_must_be_rebuilt_before_the_next_stop() {
-        for (pending_fragments, unreadable_stripes, expected) in
-            [(5, 0, &[0, 1][..]), (0, 0, &[]), (5, 1, &[])]
-        {
-            let mut status = healthy(&[]);
-            status.servers[0].store = Some(StoreStatus {
-                check_fragments: 1,
-                holders: vec![HostId(0), HostId(1)],
-                pending_fragments,
-                unreadable_stripes,
-                data_fragments: 1,
-                blobs: 1,
-                bytes: 1,
-                survives: 0,
-                rebuilt_fragments: 0,
-            });
-            assert_eq!(needed(&status), expected);
-            status.answered.remove(0);
-            status.hosts[0].alive = false;
-            assert_eq!(status.need_for(HostId(0)), None);
-        }
-    }
-}
+mod tests;

@@ -66,5 +66,5 @@ wire_struct!(HostStatus, 32, {
     // The report of cluster version 3 ends here.
     memory as Trailing, health as Trailing, process as Trailing,
 });
-wire_struct!(ProcessStatus, 10, { incarnation, gateway_failure, is_stopping });
+wire_struct!(ProcessStatus, 10, { incarnation, gateway_failure, stop });
 wire_struct!(ClockStatus, 10, { difference, skew, is_synchronised });

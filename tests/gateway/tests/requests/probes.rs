@@ -1,7 +1,8 @@
 //! A host whose gateway cannot start, and the checks of an orchestrator.
 
 use crate::hosts::{ZOO, Zoo, assert_refused, succeeded};
-use cmsl_harness::{Process, Signal, until};
+use cmsl_harness::{Hosts, Process, Signal, until};
+use serde_json::{Value, json};
 use std::net::TcpListener;
 use std::os::unix::process::ExitStatusExt;
 use std::process::{Command, Output};
@@ -87,15 +88,14 @@ fn checks_depend_on_other_hosts_only_after_a_start_and_before_a_stop() {
 
 /// Starts `prestop`, and returns once it waits for the third host.
 fn waiting_prestop(zoo: &Zoo, host: usize) -> Process {
-    waiting_prestop_with(zoo, host, "prestop")
+    prestop_waiting_for(zoo, host, 2, "prestop")
 }
 
-fn waiting_prestop_with(zoo: &Zoo, host: usize, words: &str) -> Process {
+fn prestop_waiting_for(zoo: &Zoo, host: usize, other: usize, words: &str) -> Process {
     let log = zoo.hosts.folder.path().join(format!("prestop{host}"));
     let prestop = Process::spawn_logged(&mut command(zoo, host, words), &log);
-    until("the wait", || {
-        prestop.log().contains("until host3 is back").then_some(())
-    });
+    let reason = format!("until {} is back", Hosts::name(other));
+    until("the wait", || prestop.log().contains(&reason).then_some(()));
     prestop
 }
 
@@ -109,8 +109,10 @@ fn degraded_cluster_can_be_stopped_as_a_whole() {
     succeeded(run(&zoo, 1, "prestop --cancel"));
     assert!(cancelled.wait_for_exit().success());
     assert_refused(run(&zoo, 1, "prestop --cancel"), "no `prestop` is running");
-    // A command that has been killed does not count.
-    drop(waiting_prestop(&zoo, 1));
+    // A command that has been killed does not count, and does not report success.
+    let mut killed = waiting_prestop(&zoo, 1);
+    killed.signal(Signal::TERM);
+    assert!(!killed.wait_for_exit().success());
     let mut first = waiting_prestop(&zoo, 0);
     let mut second = Process::spawn(&mut command(&zoo, 1, "prestop"));
     assert!(first.wait_for_exit().success());
@@ -124,7 +126,7 @@ fn frozen_host_is_killed_once_the_wait_has_ended() {
     let mut zoo = Zoo::with([ZOO; 3], "shelf");
     (0..2).for_each(|host| await_success(&zoo, host, "status --serving"));
     zoo.hosts.kill(2);
-    let mut waiting = waiting_prestop_with(&zoo, 0, "prestop --kill-after 1");
+    let mut waiting = prestop_waiting_for(&zoo, 0, 2, "prestop --kill-after 1");
     // Polls that find the server unavailable do not end the wait, if the other host only stalls.
     zoo.hosts.signal(1, Signal::STOP);
     until("the loss of the quorum", || {
@@ -159,6 +161,33 @@ fn host_that_is_stuck_before_it_opens_its_data_is_killed() {
     assert!(prestop.wait_for_exit().success());
     assert_eq!(stuck.wait_for_exit().signal(), Some(Signal::KILL.as_raw()));
     assert!(other.is_running() && !folder.path().join("own").exists());
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn host_that_is_finishing_its_calls_counts_as_stopped() {
+    let mut zoo = Zoo::with([ZOO; 3], "courier");
+    (0..3).for_each(|host| await_success(&zoo, host, "status --serving"));
+    let status: Value = serde_json::from_str(&zoo.operate("status --json")).unwrap();
+    let mut servers = status["servers"].as_array().unwrap().iter();
+    let courier = servers.find(|it| it["class"] == "courier").unwrap();
+    let is_courier = |host: &usize| courier["replicas"][0]["host"] == Hosts::name(*host);
+    let first = (0..3).find(is_courier).unwrap();
+    let second = (first + 1) % 3;
+    let post = |path: &str| {
+        let request = zoo.at(second, &format!("POST /{path}"));
+        request.json(json!({"message": "m"})).key(path)
+    };
+    post("farm::inbox/main/put").repeat().result();
+    // The nested call waits until the inbox is empty, and so delays the shutdown.
+    let call = post("courier/main/deliver").header("Prefer", "wait=300");
+    let _waiting = call.start();
+    zoo.await_waiting_calls(1);
+    zoo.hosts.signal(first, Signal::TERM);
+    let mut prestop = prestop_waiting_for(&zoo, second, first, "prestop");
+    zoo.hosts.kill(first);
+    zoo.start_host(first, ZOO);
+    assert!(prestop.wait_for_exit().success());
 }
 
 /// A kubelet that restarts may kill the hook, and runs it again later.
