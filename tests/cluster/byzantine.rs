@@ -505,3 +505,28 @@ fn crash_tolerant_server_is_promoted() {
         (status.is_promoted(counter) && counter.replicas.len() == 4).then_some(())
     });
 }
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn deleted_snapshot_of_one_host_is_written_again() {
+    let mut hosts = start();
+    remember(&hosts);
+    hosts.operate(&ORIGINAL, "compact --key");
+    // The new snapshot must cover this call, so it needs a checkpoint that no other host wants.
+    remember(&hosts);
+    converge(&hosts);
+    let servers = status(&hosts).servers;
+    let counter = servers.iter().find(|it| it.about.class == "counter");
+    let name = log_name(counter.unwrap().about.server.0.into());
+    let folder = hosts.data(1).join(name);
+    let snapshot = || {
+        let mut files = fs::read_dir(&folder).unwrap().map(|it| it.unwrap().path());
+        files.find(|it| it.to_string_lossy().contains("/snapshot-"))
+    };
+    fs::remove_file(snapshot().unwrap()).unwrap();
+    until("a new snapshot", snapshot);
+    hosts.kill(1);
+    hosts.run(1, &ORIGINAL);
+    converge(&hosts);
+    assert!(!hosts.data(1).join("damaged").exists());
+}

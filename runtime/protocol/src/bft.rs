@@ -150,8 +150,10 @@ pub struct Bft {
     /// The view, the vote and the commit at the last heartbeat.
     beaten: Option<(View, Option<Position>, Position)>,
     last_beat: Time,
-    /// Earliest time at which differing results may cause another checkpoint.
+    /// Earliest time at which a single other replica may cause another checkpoint.
     next_audit: Time,
+    /// The log index after which another replica wants a checkpoint, and when that was first seen.
+    asked: Option<(LogIndex, Time)>,
     expiries: Expiries,
     /// The time at which the replica last stopped a method in order to abandon it.
     suspended_since: Time,
@@ -225,6 +227,7 @@ impl Bft {
             beaten: None,
             last_beat: Time::ZERO,
             next_audit: now,
+            asked: None,
             suspended_since: now,
             replays: Replays::default(),
             finished: None,
@@ -634,6 +637,7 @@ impl Protocol for Bft {
             && self.oldest_work().is_none()
             && self.announced_configuration().is_none()
             && self.have_expiries_aged()
+            && !self.is_asked_for_checkpoint()
             && self.agrees_with_peers();
         // These only grow, so replicas with the same history differ in the sum if they differ at all.
         let certified = self.checkpoints.certified_index().0;

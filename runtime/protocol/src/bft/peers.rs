@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use super::Bft;
 use super::admission::Copies;
-use super::entry::Hash;
+use super::entry::{Content, Hash};
 use super::message::{Certificate, Mark, Payload, Progress, Rank, Summary, View};
 use super::order::Vote;
 use crate::{LogIndex, Output, ReplicaId};
@@ -20,9 +20,12 @@ use cmsl_base::identity::{HostId, Signature};
 pub(super) const IDLE_HEARTBEATS: u32 = 10;
 /// A replica that has been silent for this long counts as disconnected in `status`.
 const SILENCE_MAX: Duration = Duration::from_secs(2);
-/// Minimum interval between checkpoints that are requested because results differ. A faulty replica
+/// Minimum interval between checkpoints that are requested because of one other replica. A faulty replica
 /// could otherwise keep the others busy with snapshots. It grows by a second per MiB of state.
 const AUDIT_PAUSE: Duration = Duration::from_secs(5);
+/// Time after which a replica joins another's request for a checkpoint. The replicas usually ask at
+/// about the same time, and that must not use up the one checkpoint that [`AUDIT_PAUSE`] allows.
+const JOIN_DELAY: Duration = Duration::from_secs(1);
 
 /// The latest messages of one replica. A faulty replica cannot make this grow without bound.
 #[derive(Debug, Clone, Default)]
@@ -171,6 +174,7 @@ impl Bft {
         self.watch_leader(out);
         self.watch_suspension(out);
         self.audit(out);
+        self.join_checkpoint_request(out);
         self.send_progress(true, out);
         let state = (self.voting.view, self.voting.voted, self.chain.tip());
         if self.beaten.replace(state) == Some(state) {
@@ -242,6 +246,29 @@ impl Bft {
             .and_then(|it| it.progress_in(self.voting.epoch));
         if progress.is_some_and(|it| it.executed.index >= self.checkpoints.stable_index()) {
             self.want_checkpoint_sparingly(out);
+        }
+    }
+
+    /// Whether another replica has asked for a checkpoint that this one could take.
+    pub(super) fn is_asked_for_checkpoint(&self) -> bool {
+        let last = self.executor.last.index;
+        let request = Content::Checkpoint(last);
+        let mut statements = self.members().flat_map(|(_, peer)| &peer.statements);
+        self.executor.index() > last
+            && self.executor.awaits(&request)
+            && statements.any(|(hash, _)| *hash == request.hash())
+    }
+
+    /// Signs another replica's request for a checkpoint, which needs t + 1 signatures. A replica asks
+    /// alone if it has lost a file, or if it began a compaction after the others had finished theirs.
+    fn join_checkpoint_request(&mut self, out: &mut Vec<Output>) {
+        let (last, is_asked) = (self.executor.last.index, self.is_asked_for_checkpoint());
+        self.asked.take_if(|(after, _)| !is_asked || *after != last);
+        if is_asked {
+            let (_, since) = *self.asked.get_or_insert((last, self.now));
+            if self.now.since(since) >= JOIN_DELAY {
+                self.want_checkpoint_sparingly(out);
+            }
         }
     }
 

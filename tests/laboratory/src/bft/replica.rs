@@ -77,6 +77,12 @@ impl Replica {
         self.machine.set_holders(holders);
     }
 
+    /// Returns the log index of the latest certified snapshot.
+    #[cfg(test)]
+    pub fn snapshot_index(&self) -> Option<cmsl_runtime::protocol::LogIndex> {
+        self.machine.snapshot().map(|(index, _)| index)
+    }
+
     pub fn tip(&self) -> Position {
         self.machine.tip()
     }

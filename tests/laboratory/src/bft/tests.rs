@@ -174,6 +174,31 @@ fn stale_manifest_does_not_keep_a_replica_from_catching_up() {
 }
 
 #[test]
+fn replica_that_asks_alone_gets_a_checkpoint() {
+    let mut world = world_of_four();
+    world.checkpoint();
+    world.recover().unwrap();
+    let wanted = world.replicas[0].tip().index;
+    world.give(0, Input::WantSnapshot).unwrap();
+    (0..200).for_each(|_| world.round(None).unwrap());
+    assert!(world.replicas[0].snapshot_index() >= Some(wanted));
+}
+
+#[test]
+fn one_replica_cannot_keep_the_others_busy_with_checkpoints() {
+    let mut world = world_of_four();
+    let (start, mut taken) = (world.now, std::collections::BTreeSet::new());
+    while world.now.since(start).as_secs() < 12 {
+        world.recover().unwrap();
+        world.requests.clear();
+        world.give(0, Input::WantSnapshot).unwrap();
+        (0..20).for_each(|_| world.round(None).unwrap());
+        taken.extend(world.replicas[1].snapshot_index().filter(|it| it.0 > 0));
+    }
+    assert!((2..=3).contains(&taken.len()), "checkpoints at {taken:?}");
+}
+
+#[test]
 fn busy_leader_that_ignores_one_request_is_replaced() {
     let mut world = world_of_four();
     // The leader never sees the first request.
