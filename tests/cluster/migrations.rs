@@ -453,6 +453,24 @@ fn byzantine_cluster_migrates() {
     let _ = shop.kernel(&THIRD, "compact").expect_status(0);
 }
 
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn compaction_waits_for_a_byzantine_host_that_missed_the_upgrade() {
+    let mut shop = Shop(CompiledCluster::byzantine(&FIRST), FIRST.clone());
+    shop.create("executive", "a", "Ada_Lovelace");
+    shop.0.kill(3);
+    let configure = format!("configure --program {}", THIRD.display());
+    let _ = shop.kernel(&FIRST, &configure).expect_status(0);
+    shop.0.stop(&[0, 1, 2], Signal::TERM);
+    (0..3).for_each(|host| shop.0.run(host, &THIRD));
+    shop.1.clone_from(&THIRD);
+    assert_eq!(shop.says("show a"), SHOWN[2]);
+    // The host's replica belongs to the previous build until it has fetched a checkpoint.
+    shop.0.run(3, &THIRD);
+    shop.0.wait_until_listening(3);
+    let _ = shop.kernel(&THIRD, "compact").expect_status(0);
+}
+
 /// Returns whether the leader was killed before it had switched to the migrated state.
 fn kill_the_leader_halfway(first: &Path, third: &Path, items: usize) -> bool {
     let mut shop = Shop::start(first);

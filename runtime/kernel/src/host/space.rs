@@ -52,8 +52,15 @@ pub(super) struct Space {
 
 #[derive(Clone, Copy, Debug)]
 enum Compaction {
-    Requested { start: Time },
+    Requested { asked: Time, start: Time },
     Running { deadline: Time },
+}
+
+impl Compaction {
+    fn requested(asked: Time, now: Time) -> Self {
+        let start = now + COMPACTION_DELAY;
+        Self::Requested { asked, start }
+    }
 }
 
 impl Space {
@@ -74,8 +81,7 @@ impl Space {
     /// Schedules a compaction of all replicas. A compaction in progress restarts.
     pub(super) fn request_compaction(&mut self, client: ClientId, now: Time) {
         self.clients.insert(client);
-        let start = now + COMPACTION_DELAY;
-        self.compaction = Some(Compaction::Requested { start });
+        self.compaction = Some(Compaction::requested(now, now));
     }
 }
 
@@ -173,11 +179,19 @@ impl Host {
 
     fn advance_compaction(&mut self, now: Time, effects: &mut Vec<Effect>) -> Result<(), Fatal> {
         match self.space.compaction {
-            Some(Compaction::Requested { start }) if now >= start => {
+            // Until the directory can execute its log, the host does not know all of its replicas.
+            Some(Compaction::Requested { asked, .. })
+                if now < asked + COMPACTION_TIMEOUT
+                    && (self.replicas.get(&ServerId::DIRECTORY))
+                        .is_some_and(Replica::may_be_switching_builds) =>
+            {
+                self.space.compaction = Some(Compaction::requested(asked, now));
+            }
+            Some(Compaction::Requested { asked, start }) if now >= start => {
                 let footprints = self.replicas.values().map(Replica::footprint);
                 let sizes = footprints.map(|of| of.state_bytes + of.log_bytes);
                 let seconds = sizes.sum::<usize>() / SNAPSHOT_BYTES_PER_SECOND;
-                let deadline = now + COMPACTION_TIMEOUT + Duration::from_secs(seconds as u64);
+                let deadline = asked + COMPACTION_TIMEOUT + Duration::from_secs(seconds as u64);
                 self.space.compaction = Some(Compaction::Running { deadline });
                 self.visit_all(now, effects, |replica, _| {
                     replica.begin_compaction();

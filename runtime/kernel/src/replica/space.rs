@@ -198,9 +198,16 @@ impl Replica {
         self.space.compaction.is_some()
     }
 
-    /// Whether this program can read the whole state, which a snapshot requires.
+    /// Whether this program can read the whole state, which a snapshot requires, or may soon be able to.
     pub(crate) fn can_take_snapshot(&self) -> bool {
-        !self.versions.is_outdated() && !self.machine.status().needs_other_build
+        let is_readable = !self.versions.is_outdated() && !self.machine.status().needs_other_build;
+        is_readable || self.may_be_switching_builds()
+    }
+
+    /// Whether this is a Byzantine replica in a configuration with another build. If it has only missed
+    /// an upgrade, it will fetch the checkpoint that ends this configuration.
+    pub(crate) fn may_be_switching_builds(&self) -> bool {
+        self.entry.is_voted() && self.machine.status().needs_other_build
     }
 
     /// Frees the memory of past commands. Commands that the latest snapshot covers are dropped
