@@ -169,6 +169,25 @@ fn a_main_that_keeps_failing_is_rolled_back() {
 
 #[test]
 #[ignore = "needs root, debootstrap and systemd-nspawn"]
+fn a_host_is_not_restarted_while_another_is_below_its_disk_reserve() {
+    let machines = Machines::new(3);
+    let program = build(&machines, "former", SOURCE);
+    expect(&machines.deploy(&program, ALL, &[]), 0, "deployed");
+    let reserve = "systemctl set-environment CMSL_DISK_RESERVE_MIB=100000000";
+    machines.ask(1, &format!("{reserve} && systemctl restart cmsl-program"));
+    let before = machines.pids("program");
+    let refused = machines.deploy(&program, ALL, &["--metrics", "4001"]);
+    expect(&refused, 125, "m1 was not restarted");
+    expect(&refused, 125, "disk space is low on m2");
+    let after = machines.pids("program");
+    assert_eq!((&after[0], &after[2]), (&before[0], &before[2]));
+
+    let remedy = ["--env", "CMSL_DISK_RESERVE_MIB=1"];
+    expect(&machines.deploy(&program, ALL, &remedy), 0, "deployed");
+}
+
+#[test]
+#[ignore = "needs root, debootstrap and systemd-nspawn"]
 fn wrong_machines_ports_and_executables_are_refused() {
     let machines = Machines::new(4);
     let [former, later] = versions(machines.folder.path());

@@ -162,28 +162,78 @@ impl Health {
     }
 
     /// If stopping `host` now would make a replicated server unavailable, returns a message that
-    /// explains why, and the hosts that the server is missing.
+    /// explains why, and the hosts that the server is missing or is about to lose.
     pub fn needs(&self, host: &str) -> Option<(String, Vec<&str>)> {
-        if !self.is_alive(host) {
-            return None;
-        }
+        self.served_by(host).find_map(|(server, tolerates)| {
+            let stopping = others(server, host, |it| self.is_stopping(it));
+            (tolerates <= stopping.len()).then(|| {
+                let cause = match stopping.join(", ").as_str() {
+                    "" => missing(server),
+                    hosts => format!(", because its replicas on {hosts} are stopping"),
+                };
+                let why = format!("{} needs this host{cause}", title(server));
+                (why, names(server, "missing").chain(stopping).collect())
+            })
+        })
+    }
+
+    /// If stopping `host` now would make a durable server refuse changes, because too few of its other
+    /// hosts have free disk space, returns a message that explains why.
+    pub fn needs_space_of(&self, host: &str) -> Option<String> {
+        let mut servers = self.served_by(host);
+        servers.find_map(|(server, tolerates)| {
+            let stopping = others(server, host, |it| self.is_stopping(it));
+            let short = others(server, host, |it| {
+                self.is_short(it) && !self.is_stopping(it)
+            });
+            // With more short hosts, changes are refused already.
+            let is_needed = (short.len()..=short.len() + stopping.len()).contains(&tolerates);
+            let applies = server["durable"] == true && !short.is_empty() && !self.is_short(host);
+            (applies && is_needed).then(|| {
+                let (title, short) = (title(server), short.join(", "));
+                format!("{title} needs this host, because disk space is low on {short}")
+            })
+        })
+    }
+
+    /// Whether the host's disk is full, or has less free space than its reserve.
+    pub fn is_short(&self, host: &str) -> bool {
+        self.host(host).is_some_and(|it| {
+            let disk = &it["disk"];
+            disk["full"] == true || disk["free_bytes"].as_u64() < disk["reserve_bytes"].as_u64()
+        })
+    }
+
+    fn is_stopping(&self, host: &str) -> bool {
+        self.host(host).is_some_and(|it| it["stopping"] == true)
+    }
+
+    /// Lists the servers that `host` helps to keep available, and the failures that each tolerates now.
+    fn served_by(&self, host: &str) -> impl Iterator<Item = (&Value, usize)> {
+        let is_running = self.is_alive(host) && !self.is_stopping(host);
         self.list("servers")
+            .filter(move |server| is_running && counting(server).any(|one| one == host))
             .filter(|server| !waits_for_upgrade(server) && !self.never_recovers(server))
-            .find_map(|server| {
-                let is_in = |list| names(server, list).any(|one| one == host);
-                let serves = is_in("hosts") && !is_in("missing");
+            .filter_map(|server| {
                 // A server with one or two replicas never blocks the deployment, because no amount
                 // of waiting would make it safe to stop one of its hosts.
                 // A server in memory lists fewer hosts while a replica is being replaced.
                 let has_others = names(server, "hosts").count() > 2
                     || (is_executive_in_memory(server) && server["tolerance"].as_u64() > Some(0));
-                let tolerates = server.get("effective_tolerance").and_then(Value::as_u64);
-                (serves && is_available(server) && has_others && tolerates == Some(0)).then(|| {
-                    let why = format!("{} needs this host{}", title(server), missing(server));
-                    (why, names(server, "missing").collect())
-                })
+                let tolerates = usize::try_from(server["effective_tolerance"].as_u64()?).ok()?;
+                (is_available(server) && has_others).then_some((server, tolerates))
             })
     }
+}
+
+/// Lists the hosts that count towards the quorum of a server.
+fn counting(server: &Value) -> impl Iterator<Item = &str> {
+    names(server, "hosts").filter(|host| names(server, "missing").all(|one| one != *host))
+}
+
+/// Lists the hosts other than `host` that count towards the quorum of a server and meet a condition.
+fn others<'a>(server: &'a Value, host: &str, condition: impl Fn(&str) -> bool) -> Vec<&'a str> {
+    Vec::from_iter(counting(server).filter(|it| *it != host && condition(it)))
 }
 
 fn is_executive_in_memory(server: &Value) -> bool {
@@ -263,6 +313,43 @@ mod tests {
         assert!(health.needs("a").is_some());
         health.0["servers"][0]["replicas"] = serde_json::json!([{"outdated": true}]);
         assert_eq!(health.needs("a"), None);
+    }
+
+    /// Returns a healthy cluster in which the hosts `b` and `c` have these members.
+    fn three_hosts(b: &str, c: &str) -> Health {
+        let mut health = status(true, "available", "", 1);
+        health.0["servers"][0]["durable"] = true.into();
+        for (name, more) in [("b", b), ("c", c)] {
+            let host = format!(r#"{{"name":"{name}","alive":true{more}}}"#);
+            let hosts = health.0["hosts"].as_array_mut().unwrap();
+            hosts.push(serde_json::from_str(&host).unwrap());
+        }
+        health
+    }
+
+    #[test]
+    fn host_is_needed_while_another_is_stopping() {
+        assert_eq!(three_hosts("", "").needs("a"), None);
+        let health = three_hosts(r#","stopping":true"#, "");
+        let why = r#"store "s" needs this host, because its replicas on b are stopping"#;
+        assert_eq!(health.needs("a"), Some((why.to_owned(), vec!["b"])));
+        assert_eq!(health.needs("b"), None);
+    }
+
+    #[test]
+    fn host_is_needed_while_another_is_below_its_disk_reserve() {
+        let short = r#","disk":{"free_bytes":9,"reserve_bytes":10,"full":false}"#;
+        let ample = r#","disk":{"free_bytes":10,"reserve_bytes":10,"full":false}"#;
+        let mut health = three_hosts(short, ample);
+        assert_eq!(
+            health.needs_space_of("a").unwrap(),
+            r#"store "s" needs this host, because disk space is low on b"#
+        );
+        assert_eq!(health.needs_space_of("b"), None);
+        assert_eq!(three_hosts(ample, ample).needs_space_of("a"), None);
+        assert_eq!(three_hosts(short, short).needs_space_of("a"), None);
+        health.0["servers"][0]["durable"] = false.into();
+        assert_eq!(health.needs_space_of("a"), None);
     }
 
     #[test]

@@ -112,6 +112,19 @@ impl Deployment {
         }
     }
 
+    /// Checks that every durable server can still accept changes without this machine's host.
+    pub(super) fn check_space_without(&self, machine: &Machine) -> Result<(), Failure> {
+        let health = self.cluster_health()?;
+        match health.and_then(|it| it.needs_space_of(&machine.host)) {
+            None => Ok(()),
+            Some(why) => Err(Failure::world_with_help(
+                format!("{} was not restarted: {why}", machine.name()),
+                "free disk space there, or lower the reserve with `--env CMSL_DISK_RESERVE_MIB=N`, \
+                 and deploy again",
+            )),
+        }
+    }
+
     /// Waits until the host is ready.
     pub(super) fn wait(&self, machine: &Machine) -> Result<(), Failure> {
         self.try_wait(machine)?.map_err(Unready::resumable)

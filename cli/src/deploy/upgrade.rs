@@ -103,9 +103,16 @@ impl Deployment {
         for machine in upgraded.filter(|_| !outdated.is_empty() && !self.mode.is_dry) {
             self.check_gateway(machine)?;
         }
+        // A host that is short of disk space goes first, because the new version may lower its reserve.
+        let mut outdated = outdated.to_vec();
+        outdated.sort_by_key(|machine| !before.is_some_and(|it| it.is_short(&machine.host)));
         for machine in outdated {
             self.step(machine, RESTART, || {
                 self.may_stop(machine)?;
+                // The version that is being rolled back may be what fills the disks.
+                if !self.mode.is_rollback {
+                    self.check_space_without(machine)?;
+                }
                 self.install(machine, "run")?;
                 // During a rollback, the servers that this version cannot read keep the host from being ready.
                 let waited = match self.mode.is_rollback {

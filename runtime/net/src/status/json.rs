@@ -3,7 +3,7 @@
 
 use super::{
     Availability, ClusterStatus, DiskSpace, HostView, MainStatus, MemorySpace, ReplicaStatus,
-    Running, ServerView, WriteTimes, hex,
+    Running, ServerView, StopPhase, WriteTimes, hex,
 };
 use crate::transport::Carrier;
 use cmsl_base::identity::{HostId, HostInfo};
@@ -81,6 +81,10 @@ impl ClusterStatus {
             (
                 "gateway_failure",
                 answer.and_then(HostView::gateway_failure).into(),
+            ),
+            (
+                "stopping",
+                (self.phase(host.id) != StopPhase::Running).into(),
             ),
         ])
     }

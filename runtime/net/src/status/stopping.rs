@@ -97,7 +97,7 @@ impl ClusterStatus {
         })
     }
 
-    fn phase(&self, host: HostId) -> StopPhase {
+    pub(super) fn phase(&self, host: HostId) -> StopPhase {
         let process = self.answer(host).and_then(|it| it.process.as_ref());
         process.map_or(StopPhase::Running, |it| it.stop)
     }
