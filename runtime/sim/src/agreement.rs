@@ -27,6 +27,7 @@ impl Simulation {
         }
         if in_the_end {
             self.await_moves()?;
+            self.await_transfers()?;
         }
         let mut last: SortedMap<ServerId, (HostId, u64)> = SortedMap::new();
         let mut correct: Vec<&mut SimulatedHost> = self.hosts.iter_mut().collect();
@@ -80,6 +81,42 @@ impl Simulation {
             }
         }
         Ok(())
+    }
+
+    /// Returns the time that a replica may need to fetch the server's snapshot. Some runs send a few
+    /// hundred bytes per round trip. The transfer may happen twice, if the sender has meanwhile
+    /// dropped the commands that follow the first snapshot.
+    fn transfer_time(&mut self, server: ServerId) -> Duration {
+        let hosts = self.hosts.iter_mut();
+        let sizes =
+            hosts.filter_map(|it| it.core.as_mut()?.status().memory?.state_bytes_of(server));
+        let bytes = sizes.max().unwrap_or(0);
+        let inner = self.shared.inner();
+        let pieces = u32::try_from(bytes / inner.piece_bytes as u64).unwrap_or(u32::MAX);
+        inner.network.round_trip_max() * pieces * 2
+    }
+
+    /// Runs while a replica lags, but only for as long as the transfer of its snapshot may take.
+    fn await_transfers(&mut self) -> Result<(), String> {
+        let began = self.shared.inner().now;
+        loop {
+            let mut indexes = BTreeSet::new();
+            for host in self.hosts.iter_mut().filter_map(|it| it.core.as_mut()) {
+                indexes.extend(
+                    host.status()
+                        .replicas
+                        .iter()
+                        .map(|it| (it.server, it.issued)),
+                );
+            }
+            let pairs = indexes.iter().zip(indexes.iter().skip(1));
+            let mut lagging = pairs.filter(|(one, next)| one.0 == next.0);
+            let now = self.shared.inner().now;
+            if !lagging.any(|((server, _), _)| now.since(began) < self.transfer_time(*server)) {
+                return Ok(());
+            }
+            self.run_until(now + CATCHING_UP / 50, || false)?;
+        }
     }
 
     /// Balancing moves replicas at any time, also long after the last fault. Runs until no replica is
@@ -179,7 +216,9 @@ impl Simulation {
             let now = self.shared.inner().now;
             match committed(self).into_iter().find(is_behind) {
                 None => return self.check_agreement(false),
-                Some(_) if now < until => self.run_until(now + CATCHING_UP / 50, || false)?,
+                Some((server, ..)) if now < until + self.transfer_time(server) => {
+                    self.run_until(now + CATCHING_UP / 50, || false)?;
+                }
                 Some((server, machine, index)) => {
                     return Err(format!(
                         "agreement: {server} stays at command {index} on host{}",

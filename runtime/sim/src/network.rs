@@ -171,6 +171,11 @@ impl Network {
         }
     }
 
+    /// Returns the longest time that a message and its answer take without a fault.
+    pub(crate) fn round_trip_max(&self) -> Duration {
+        self.most * 2
+    }
+
     /// Blocks these links until the given time.
     pub(crate) fn cut(&mut self, ways: CutLinks, until: Time, injection: usize, now: Time) {
         self.cuts.retain(|cut| cut.until > now);

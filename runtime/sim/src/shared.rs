@@ -70,6 +70,8 @@ pub(crate) struct Inner {
     pub replica_messages: SortedMap<ServerId, u64>,
     /// Starts the replicas with the protocol settings of this run.
     pub starter: Starter,
+    /// The size of the pieces in which these replicas send their snapshots.
+    pub piece_bytes: usize,
     pub clocks: Clocks,
     /// The time on the clock of `main` at which each thread outside the hosts stops sleeping or waiting.
     pub wakes: SortedMap<Actor, Option<Time>>,
@@ -206,18 +208,21 @@ pub(crate) struct Shared {
 impl Shared {
     pub(crate) fn new(seed: u64, now: Time) -> Self {
         let mut random = Random::new(seed);
+        let network = Network::new(&mut random);
+        let (starter, piece_bytes) = starter(&mut random);
         Self {
             scheduler: Arc::default(),
             inner: Mutex::new(Inner {
                 now,
                 queue: SortedMap::new(),
                 count: 0,
-                network: Network::new(&mut random),
+                network,
                 files: Overlays::new(),
                 sockets: Sockets::default(),
                 record: Record::default(),
                 replica_messages: SortedMap::new(),
-                starter: starter(&mut random),
+                starter,
+                piece_bytes,
                 random,
                 threads: SortedMap::new(),
                 ends: SortedMap::new(),
@@ -312,16 +317,19 @@ impl Shared {
 
 /// Picks the protocol settings. With the default settings most runs would never take a snapshot, so
 /// some runs take snapshots early, keep little of the log, and send snapshots in small pieces.
-fn starter(random: &mut Random) -> Starter {
+/// Also returns the size of those pieces.
+fn starter(random: &mut Random) -> (Starter, usize) {
     let (snapshot_bytes, log_keep) = match random.below(3) {
         0 => (16 << 20, 1_024),
         1 => (20_000, 10),
         _ => (3_000, 0),
     };
-    Arc::new(move |record, mut start, out| {
+    let piece_bytes = snapshot_bytes / 8;
+    let starter: Starter = Arc::new(move |record, mut start, out| {
         start.settings.snapshot_bytes = snapshot_bytes;
         start.settings.log_keep = log_keep;
-        start.settings.piece_bytes = snapshot_bytes / 8;
+        start.settings.piece_bytes = piece_bytes;
         record.start(start, out)
-    })
+    });
+    (starter, piece_bytes)
 }

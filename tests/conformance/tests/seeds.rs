@@ -390,6 +390,14 @@ fn blob_command_in_flight_is_no_disagreement() {
     assert_mix_conforms(1_798_939_306_700, &mix.parse().unwrap());
 }
 
+/// In this run, the final check begins while a replica fetches 1 MB in pieces of 375 bytes.
+#[test]
+#[ignore = "takes long"]
+fn snapshot_in_transfer_is_no_disagreement() {
+    let mix = "request-ids,blobs,busy-caller,upgrade,restore,crashes,blocks";
+    assert_mix_conforms(84, &mix.parse().unwrap());
+}
+
 /// In this run, the operator abandons a call that is being refused for a lack of disk space.
 #[test]
 #[ignore = "takes long"]
