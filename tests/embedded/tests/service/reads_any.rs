@@ -76,6 +76,31 @@ async fn every_session_sees_the_changes_of_the_others() {
 }
 
 #[tokio::test]
+async fn every_session_sees_the_changes_of_large_calls() {
+    // Concurrent small calls share their connections, but each large call has its own.
+    let large = vec![0; 32 << 10];
+    for protocol in PROTOCOLS {
+        let (cluster, account) = start(protocol).await;
+        for written in 1..=12 {
+            let (change, read) = (account.add_and_echo(&large), account.bytes(&large));
+            // The order decides which session makes the change.
+            let (first, second) = match written % 2 {
+                0 => tokio::join!(biased; read, change),
+                _ => tokio::join!(biased; change, read),
+            };
+            assert_eq!([first.unwrap(), second.unwrap()], [&large[..]; 2]);
+            let sums = tokio::join!(account.sum(), account.sum(), account.sum());
+            assert_eq!(
+                sums,
+                (Ok(written), Ok(written), Ok(written)),
+                "{protocol:?}"
+            );
+        }
+        cluster.finish();
+    }
+}
+
+#[tokio::test]
 async fn refresh_shows_a_change_that_another_server_has_made() {
     for protocol in PROTOCOLS {
         let (cluster, account) = start(protocol).await;
